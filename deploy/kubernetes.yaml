@@ -91,7 +91,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          # Projections are in memory, and tables are on disk. A limit of the processor would delay heartbeats.
+          # Projections are in memory, and indexes and tables on disk. A limit of the processor would delay heartbeats.
           resources:
             requests:
               cpu: 500m

@@ -14,8 +14,8 @@ pub(crate) const CLIENTS: u64 = 64;
 pub(crate) const CUSTOMERS: u32 = 50_000;
 pub(crate) const PRODUCTS: u32 = 5_000;
 
-/// One of so many orders is remembered for reads.
-const SAMPLE: u32 = 100;
+/// One of so many orders is remembered for reads: 20,000 of a million.
+const SAMPLE: u32 = 50;
 
 /// The number of measured reads.
 const READS: usize = 2000;
@@ -33,6 +33,11 @@ impl Customers {
     /// Customers who send each order with an idempotency key.
     pub(crate) fn with_keys() -> Self {
         Self { use_keys: true, ..Self::default() }
+    }
+
+    /// The paths of a sample of the orders.
+    pub(crate) fn order_paths(&self) -> &[String] {
+        &self.paths
     }
 
     /// Places `orders`. The time ends when the view has them all.
@@ -83,7 +88,7 @@ impl Customers {
         let mut connection = Connection::open(node.address).await?;
         let (mut latency, before, start) = (Latency::new(), node.read_bytes()?, Instant::now());
         for path in self.paths.iter().take(READS) {
-            let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
+            let request = get(path);
             let sent = Instant::now();
             connection.call(request.as_bytes()).await?;
             latency.record(sent.elapsed());
@@ -144,12 +149,22 @@ impl Client {
     }
 }
 
+/// The request that reads `path`.
+pub(crate) fn get(path: &str) -> String {
+    format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n")
+}
+
+/// The id of the customer with this number, which is below [`CUSTOMERS`].
+pub(crate) fn customer_id(number: u32) -> String {
+    format!("customer-{number:06}")
+}
+
 fn order(with_key: bool) -> String {
     let body = format!(
-        r#"{{"productId":"PROD-{:05}","quantity":{},"customerId":"customer-{:06}"}}"#,
+        r#"{{"productId":"PROD-{:05}","quantity":{},"customerId":"{}"}}"#,
         fastrand::u32(..PRODUCTS),
         fastrand::u32(1..=12),
-        fastrand::u32(..CUSTOMERS)
+        customer_id(fastrand::u32(..CUSTOMERS))
     );
     let key = with_key.then(|| format!("idempotency-key: {:032x}\r\n", fastrand::u128(..)));
     format!(

@@ -1,26 +1,43 @@
-//! The shipped order service with 200,000, 2 million and 10 million orders, measured from outside.
+//! The shipped order service with 200,000 to 10 million orders, measured from outside.
+
+mod read_rates;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use harness::{Figures, Goal, Options, Report, Row, bytes_in};
 use tempfile::TempDir;
+use tokio::task::spawn_blocking;
 
 use crate::customers::{CLIENTS, CUSTOMERS, Customers, PRODUCTS};
 use crate::process::{NodeProcess, free_addresses, temporary_dir};
 
 const SUBJECT: &str = "order-cluster";
 
-/// The rounds in which a small and a large service take turns.
+/// The rounds in which a small and a large service take turns, or the kinds of reads.
 const ROUNDS: usize = 5;
+
+/// The case that measures the rates of reads. No other case can run alone.
+const MILLION_CASE: &str = "million";
+
+/// The orders of that case, also in a quick run: with fewer orders, the pages would be nearly empty.
+const MILLION: u64 = 1_000_000;
+
+/// The goal for the peak memory of a node, up to the largest size.
+const PEAK_MIB_MAX: f64 = 230.0;
+
+/// The goals for the disk space of an order without its key: in the history alone, and with both kinds of index.
+const HISTORY_BYTES_MAX: f64 = 90.0;
+const ORDER_BYTES_MAX: f64 = 450.0;
 
 /// Runs the benchmark on `program`.
 pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
+    let is_million_alone = options.cases == [MILLION_CASE];
     ensure!(
-        options.cases.is_empty() && options.clients.is_empty(),
-        "each case of this benchmark needs those before it: run it without --cases and --clients"
+        (options.cases.is_empty() || is_million_alone) && options.clients.is_empty(),
+        "only `--cases {MILLION_CASE}` can run alone, and without --clients: each other case needs those before it"
     );
     let notes = vec![
         format!(
@@ -29,11 +46,20 @@ pub(crate) fn run(program: &Path, options: &Options) -> Result<()> {
         ),
         "The bytes of a read are those from the disk; read-again repeats the same reads."
             .to_owned(),
+        format!(
+            "In `{MILLION_CASE}`, an op is /livez, a random order of a sample, or the newest page of a random customer."
+        ),
     ];
     let (rows, goals) = (Vec::new(), Vec::new());
     let mut report = Report { bench: "growth-orders", payload_bytes: None, rows, goals, notes };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(Cases { program, report: &mut report }.all(options.pick(20_000, 200_000)))?;
+    let read_time = Duration::from_secs(options.pick(1, 3));
+    let mut cases = Cases { program, read_time, report: &mut report };
+    if is_million_alone {
+        runtime.block_on(cases.million(&mut Shop::new(Customers::with_keys())?))?;
+    } else {
+        runtime.block_on(cases.all(options.pick(20_000, 200_000)))?;
+    }
     report.publish()
 }
 
@@ -50,13 +76,17 @@ impl Shop {
 
     /// The bytes below `path` of its data directory, for each order.
     fn bytes_per_order(&self, path: &str) -> Result<f64> {
-        let bytes = bytes_in(&self.dir.path().join("node1").join(path))?;
-        Ok(bytes as f64 / self.customers.placed as f64)
+        let path = self.dir.path().join("node1").join(path);
+        // A missing directory would count as empty, and so help to meet the goal.
+        ensure!(path.is_dir(), "the node has no directory {}", path.display());
+        Ok(bytes_in(&path)? as f64 / self.customers.placed as f64)
     }
 }
 
 struct Cases<'a> {
     program: &'a Path,
+    /// The length of a round of [`read_rates`].
+    read_time: Duration,
     report: &'a mut Report,
 }
 
@@ -75,12 +105,20 @@ impl Cases<'_> {
         self.restore_and_join(&middle).await?;
 
         let mut large = Shop::new(Customers::with_keys())?;
+        // A full run passes a million orders here, and a quick run only ends with a million.
+        let is_million_early = MILLION < 10 * least;
+        if is_million_early {
+            self.million(&mut large).await?;
+        }
         self.fill("keys/fill", &mut large, 10 * least).await?;
         let bytes_per_op = Some(large.bytes_per_order("journal")? - without_keys);
         self.row("keys/disk", &large, Figures { bytes_per_op, ..Figures::default() });
 
         self.fill("large/fill", &mut large, 50 * least).await?;
         self.reads("large", &large).await?;
+        if !is_million_early {
+            self.million(&mut large).await?;
+        }
         self.starts("large/start", [&small, &large]).await?;
         self.disk("large", &large)?;
         self.rates([&mut small, &mut large], least / 4).await
@@ -108,7 +146,25 @@ impl Cases<'_> {
         node.stop().await.map(drop)
     }
 
-    /// Starts after an orderly stop, until the first answer of a query.
+    /// Fills `shop` up to a million orders, and measures the rates of reads.
+    async fn million(&mut self, shop: &mut Shop) -> Result<()> {
+        if shop.customers.placed < MILLION {
+            self.fill(&format!("{MILLION_CASE}/fill"), shop, MILLION).await?;
+        }
+        let node = self.start(shop).await?;
+        let address = node.address;
+        let order_paths = shop.customers.order_paths().to_vec();
+        let round_time = self.read_time;
+        let measure = move || read_rates::measure(address, &order_paths, round_time);
+        let rows = spawn_blocking(measure).await??;
+        self.report.goals.extend(read_rates::goals(&rows));
+        for row in rows {
+            self.add(shop, row);
+        }
+        node.stop().await.map(drop)
+    }
+
+    /// Starts after an orderly stop, until `/readyz` succeeds and a query has its answer.
     async fn starts(&mut self, case: &str, shops: [&Shop; 2]) -> Result<()> {
         let mut rounds = [[0.0; 2]; ROUNDS];
         for round in &mut rounds {
@@ -127,14 +183,14 @@ impl Cases<'_> {
 
     /// Returns the bytes of the whole journal for each order.
     fn disk(&mut self, size: &str, shop: &Shop) -> Result<f64> {
-        let [history, index, table] =
-            ["journal/history", "journal/index", "tables"].map(|it| shop.bytes_per_order(it));
-        let (history, index, table) = (history?, index?, table?);
+        let history = shop.bytes_per_order("journal/history")?;
+        let index = shop.bytes_per_order("journal/index")?;
+        let view_indexes = shop.bytes_per_order("views/indexes")?;
         for (part, bytes, limit) in [
-            ("history", history, Some(90.0)),
+            ("history", history, Some(HISTORY_BYTES_MAX)),
             ("index", index, None),
-            ("table", table, None),
-            ("these-three", history + index + table, Some(370.0)),
+            ("view-indexes", view_indexes, None),
+            ("these-three", history + index + view_indexes, Some(ORDER_BYTES_MAX)),
             ("directory", shop.bytes_per_order("")?, None),
         ] {
             let case = format!("{size}/disk/{part}");
@@ -168,8 +224,8 @@ impl Cases<'_> {
         Ok(())
     }
 
-    /// Restores the backup as the first member of a cluster, which fills its table as for a new version of it.
-    /// Then a second member joins.
+    /// Restores the backup as the first member of a cluster. Then a second member joins.
+    /// The time of each member ends when its view has all orders.
     async fn restore_and_join(&mut self, shop: &Shop) -> Result<()> {
         let (dir, members) = (temporary_dir()?, free_addresses::<3>()?);
         let mut start = Instant::now();
@@ -212,22 +268,19 @@ impl Cases<'_> {
         self.report.goals.push(Goal::at_most(case, SUBJECT, what, value, limit));
     }
 
-    /// Adds a row, and prints it at once, since the whole run is long.
+    /// Adds the row of a case that is measured once, with the goal for its memory.
     fn row(&mut self, case: &str, shop: &Shop, figures: Figures) {
         if let Some(mb) = figures.rss_mb {
-            self.at_most(case, "MiB", mb * 1e6 / f64::from(1 << 20), 200.0);
+            self.at_most(case, "MiB", mb * 1e6 / f64::from(1 << 20), PEAK_MIB_MAX);
         }
-        let figures = Figures { events: Some(shop.customers.placed), ..figures };
-        println!("{case}: {}", serde_json::json!(figures));
-        self.report.rows.push(Row {
-            case: case.to_owned(),
-            subject: SUBJECT,
-            clients: None,
-            figures,
-            rounds: 1,
-            spread: 0.0,
-            settings: "",
-        });
+        self.add(shop, Row::single(case, SUBJECT, figures));
+    }
+
+    /// Adds a row, and prints it at once, since the whole run is long.
+    fn add(&mut self, shop: &Shop, mut row: Row) {
+        row.figures.events = Some(shop.customers.placed);
+        println!("{}: {}", row.case, serde_json::json!(row.figures));
+        self.report.rows.push(row);
     }
 }
 

@@ -79,6 +79,7 @@ impl NodeProcess {
         Ok(Self { process: OwnedChild(process), log, address })
     }
 
+    /// An open port is not enough: a node listens while it still loads its data.
     async fn ready(mut self) -> Result<Self> {
         self.wait_for("/readyz", "200").await?;
         self.wait_for_view().await?;

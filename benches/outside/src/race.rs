@@ -45,8 +45,8 @@ struct Case {
 
 const CASES: [Case; 5] = [
     Case { name: "leader", clients: 1, seconds: 20, of_etcd: 1.7, limits_p99: false },
-    Case { name: "leader", clients: 64, seconds: 20, of_etcd: 2.5, limits_p99: true },
-    Case { name: "leader", clients: 256, seconds: 20, of_etcd: 3.0, limits_p99: true },
+    Case { name: "leader", clients: 64, seconds: 20, of_etcd: 1.35, limits_p99: true },
+    Case { name: "leader", clients: 256, seconds: 20, of_etcd: 1.2, limits_p99: true },
     Case { name: "follower", clients: 64, seconds: 20, of_etcd: 2.0, limits_p99: false },
     Case { name: "long", clients: 64, seconds: 90, of_etcd: 2.5, limits_p99: false },
 ];

@@ -55,8 +55,9 @@
 //!
 //! A program declares its messages with the derives [`macro@Command`], [`macro@Query`] and [`macro@Event`], and handles
 //! them in a [`macro@service`]. A handler records events in a [`Tx`], or runs the steps of a [`Saga`]. Events are folded
-//! into an [`macro@aggregate`], a [`macro@projection`] or a [`macro@table`]. [`Catga::builder`] starts a [`Node`], which
-//! takes the calls. [`Unique`] gives a value one owner, [`Personal`] encrypts data until its person is erased, and a
+//! into an [`macro@aggregate`], a [`macro@projection`] or a [`macro@table`]. [`States`] reads and lists
+//! aggregates. [`Catga::builder`] starts a [`Node`], which takes the calls.
+//! [`Unique`] gives a value one owner, [`Personal`] encrypts data until its person is erased, and a
 //! [`BlindIndex`] finds such data. The manual begins at `docs/README.md` of the repository.
 //!
 //! | module | contents |
@@ -194,12 +195,12 @@ pub use catga_core::saga::Step;
 pub use catga_core::{
     Aggregate, Answer, Boundary, Call, CipherError, Class, Command, Condition, Context, Contract,
     DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault, FaultCode,
-    FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Layer, Loaded, Message,
-    MessageId, NoError, NodeName, Offset, Opened, Outcome, ParsePositionError, Past, Person,
-    PersonCipher, Position, Projection, Query, ReadLevel, RecordedEvent, RejectionKind, Replied,
-    Report, Request, Rows, SendOptions, Service, SessionId, Settled, SqlValue, Stream, StreamEvent,
-    StreamKey, StreamName, Subscriber, SubscriberError, Table, TableProjection, Tag, Timestamp,
-    ToSqlValue, TraceContext, Tx, View, Wire, rows,
+    FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index, IndexKey, Layer,
+    Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Page, Paged,
+    ParsePositionError, Past, Person, PersonCipher, Position, Projection, Query, ReadLevel,
+    RecordedEvent, RejectionKind, Replied, Report, Request, Rows, SendOptions, Service, SessionId,
+    Settled, SqlValue, Stream, StreamEvent, StreamKey, StreamName, Subscriber, SubscriberError,
+    Table, TableProjection, Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, Wire, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
@@ -207,12 +208,13 @@ pub use catga_engine::ENGINE_VERSION;
 pub use catga_host as host;
 pub use catga_host::{Environment, VariableError};
 pub use catga_macros::{
-    Command, DomainError, Event, Id, Past, Query, aggregate, contract, projection, service, table,
+    Command, DomainError, Event, Id, IndexKey, Past, Query, aggregate, contract, projection,
+    service, table,
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, Sending,
-    SingletonResult, StartError, StartFault, Wiring,
+    Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, Sending,
+    SingletonResult, StartError, StartFault, States, Wiring,
 };
 
 // Old paths, which keep existing programs compiling. Every hidden re-export of the root is one of these. Guides and

@@ -18,12 +18,13 @@ const MANIFEST: &str = include_str!("../template/Cargo.toml.in");
 const README: &str = include_str!("../template/README.md.in");
 
 /// The files that are the same in each program.
-const FIXED: [(&str, &str); 9] = [
+const FIXED: [(&str, &str); 10] = [
     (".gitignore", "/data\n/target\n"),
     ("rustfmt.toml", "use_small_heuristics = \"Max\"\n"),
     ("src/mail.rs", include_str!("../template/src/mail.rs")),
     ("src/main.rs", include_str!("../template/src/main.rs")),
     ("src/order.rs", include_str!("../template/src/order.rs")),
+    ("src/queries.rs", include_str!("../template/src/queries.rs")),
     ("src/sales.rs", include_str!("../template/src/sales.rs")),
     ("src/shop.rs", include_str!("../template/src/shop.rs")),
     ("src/tests.rs", include_str!("../template/src/tests.rs")),

@@ -5,7 +5,7 @@ mod snapshot;
 use std::time::Duration;
 
 pub use self::snapshot::SnapshotCodec;
-use crate::{Event, EventMeta, EventVisitor, FoldError, RecordedEvent, Stream};
+use crate::{Event, EventMeta, EventVisitor, FoldError, Indexing, RecordedEvent, Stream};
 
 /// The state of one stream, folded from its events.
 ///
@@ -27,6 +27,10 @@ pub trait Aggregate: Stream + Clone + Send + Sync + 'static {
     /// Some if nodes store the states of long streams, so that a load reads only newer events:
     /// `#[aggregate(…, snapshots)]`.
     const SNAPSHOTS: Option<SnapshotCodec> = None;
+
+    /// Some if the aggregate has methods with `#[index]`.
+    #[doc(hidden)]
+    const INDEXING: Option<&'static Indexing> = None;
 
     /// Returns the state after `event`. To fold a whole stream, use [`RecordedEvent::fold_into`].
     ///

@@ -12,8 +12,12 @@ mod fault;
 mod format;
 mod formatting;
 mod hash_key;
+#[doc(hidden)]
+pub mod hex;
 mod id;
 mod message;
+#[doc(hidden)]
+pub mod page;
 mod position;
 mod retry;
 #[doc(hidden)]
@@ -25,6 +29,7 @@ mod stream;
 mod aggregate;
 mod effect;
 mod event;
+mod index;
 mod personal;
 mod projection;
 pub mod saga;
@@ -70,11 +75,19 @@ pub use hash_key::HashKey;
 pub use id::{
     MessageId, NodeName, ParseTimestampError, SessionId, Timestamp, derive_uuid, payload_hash,
 };
+#[doc(hidden)]
+pub use index::{
+    AFTER_ALL_KEYS, Equality, EqualityOf, IndexMethod, Indexing, NotPartialEq, StateCodec,
+    StoredState, TEXT_BYTES_MAX, text_prefix,
+};
+pub use index::{Index, IndexKey, IndexRange, IndexValues, Integer, Text};
 pub use message::{
     Command, CommandKind, EncodedCommand, Event, FieldFaults, Kind, MadeOf, Message, Past, Query,
     QueryKind, ReadLevel, ReadPast, Request, StreamEvent, check_command_shapes, check_folded_names,
     check_shapes, count_names, join_names, next_past,
 };
+#[doc(inline)]
+pub use page::{Page, Paged};
 pub use personal::{
     CipherError, Decryption, Person, PersonCipher, Personal, PersonalForm, blind_index_id,
     is_of_blind_index, person_id, person_record, split_shard_mark,
@@ -101,6 +114,8 @@ pub use table::{
     TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableProjection, TableQuery,
     TableStore, ToSqlValue, checked_statement, varying_sql,
 };
+#[doc(hidden)]
+pub use tx::read_state;
 pub use tx::{
     AggregateSlice, AggregateState, AggregateType, Due, IndexName, Loaded, Opened, SendOptions,
     Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx, new_event,

@@ -27,7 +27,9 @@ pub use self::opened::Opened;
 pub use self::person::StagedPerson;
 pub use self::send::{SendOptions, StagedSend};
 use self::source::RecordedAggregate;
-pub use self::source::{AggregateSlice, AggregateState, AggregateType, Source, StreamSlice};
+pub use self::source::{
+    AggregateSlice, AggregateState, AggregateType, Source, StreamSlice, read_state,
+};
 use self::staged::ExpectedStream;
 pub use self::staged::Staged;
 use crate::id::{delivery_id, uuid_at};

@@ -1,6 +1,7 @@
 //! The event methods of `#[aggregate]`, `#[projection]` and `#[table]` blocks.
 
 pub(crate) mod aggregate;
+mod index;
 pub(crate) mod projection;
 mod source;
 pub(crate) mod table;
@@ -115,6 +116,13 @@ fn step(
 ) -> Option<FoldMethod> {
     let signature = &method.sig;
     let name = &signature.ident;
+    // `#[aggregate]` has taken its index methods out of the block.
+    if let Some(index) = method.attrs.iter().find(|attribute| attribute.path().is_ident("index")) {
+        let message = "only an `#[aggregate]` block has indexes: index the aggregate, or move this \
+                       method to an ordinary impl block without `#[index]`";
+        errors.on(index, message);
+        return None;
+    }
     let arguments = arguments(signature);
     let (event, meta) = match arguments.as_slice() {
         [Type::Reference(event)] if event.mutability.is_none() => (&event.elem, None),
@@ -157,9 +165,10 @@ fn step(
 
 fn not_a_step(block: &ItemImpl, name: &Ident, fold: FoldKind) -> String {
     let of = quote::ToTokens::to_token_stream(&block.self_ty);
+    let or_index = if fold.can_construct { "or put `#[index]` on it; " } else { "" };
     format!(
         "each method of an `#[{}]` block folds one event: take `event: &SomeEvent` and, if you \
-         like, `meta: &EventMeta`; or move `{name}` to an ordinary `impl {of}` block",
+         like, `meta: &EventMeta`; {or_index}or move `{name}` to an ordinary `impl {of}` block",
         fold.attribute
     )
 }

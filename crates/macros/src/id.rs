@@ -76,6 +76,21 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
                 #root::ToSqlValue::to_sql_value(&self.0)
             }
         }
+        #[automatically_derived]
+        impl #root::IndexKey for #ident
+        where
+            for<'a> #inner: #root::IndexKey,
+        {
+            type Kind = Self;
+
+            fn encode_key(&self, key: &mut ::std::vec::Vec<u8>) {
+                #root::IndexKey::encode_key(&self.0, key);
+            }
+
+            fn describe(description: &mut ::std::string::String) {
+                <#inner as #root::IndexKey>::describe(description);
+            }
+        }
     }
 }
 
@@ -138,6 +153,21 @@ mod tests {
             {
                 fn to_sql_value(&self) -> ::catga::SqlValue {
                     ::catga::ToSqlValue::to_sql_value(&self.0)
+                }
+            }
+            #[automatically_derived]
+            impl ::catga::IndexKey for OrderId
+            where
+                for<'a> Uuid: ::catga::IndexKey,
+            {
+                type Kind = Self;
+
+                fn encode_key(&self, key: &mut ::std::vec::Vec<u8>) {
+                    ::catga::IndexKey::encode_key(&self.0, key);
+                }
+
+                fn describe(description: &mut ::std::string::String) {
+                    <Uuid as ::catga::IndexKey>::describe(description);
                 }
             }
         };

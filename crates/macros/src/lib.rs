@@ -12,6 +12,7 @@ mod domain_error;
 mod event;
 mod fold;
 mod id;
+mod index_key;
 mod message;
 mod past;
 mod request;
@@ -48,6 +49,12 @@ pub fn derive_past(input: TokenStream) -> TokenStream {
 #[proc_macro_derive(Id, attributes(id))]
 pub fn derive_id(input: TokenStream) -> TokenStream {
     id::expand(input.into()).into()
+}
+
+#[doc = include_str!("index_key.md")]
+#[proc_macro_derive(IndexKey, attributes(index_key))]
+pub fn derive_index_key(input: TokenStream) -> TokenStream {
+    index_key::expand(input.into()).into()
 }
 
 #[doc = include_str!("domain_error.md")]

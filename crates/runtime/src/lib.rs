@@ -120,3 +120,4 @@ pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]
 pub use subscribers::{Delivered, EventReader};
 pub use views::projections::view_store::ViewStore;
+pub use views::states::{List, States};

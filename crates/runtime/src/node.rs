@@ -90,7 +90,9 @@ use crate::outside::Dependencies;
 use crate::sagas::operators::outlines::SagaOutline;
 use crate::subscribers::Subscriptions;
 use crate::views::copies::ViewCopies;
+use crate::views::indexes::Indexers;
 use crate::views::projections::Projections;
+use crate::views::states::DeclaredStates;
 use crate::views::tables::Tables;
 use crate::views::tables::watch::TableWatch;
 use crate::{Asking, Client, ClusterView, Limits, Sending};
@@ -122,6 +124,9 @@ pub(crate) struct NodeInner {
     // The readers of the journal.
     pub(crate) projections: Projections,
     pub(crate) tables: Tables,
+    pub(crate) indexers: Indexers,
+    /// The aggregates that have indexes, or whose `States` a service has.
+    pub(crate) states: Vec<DeclaredStates>,
     /// Takes this node out of service while it cannot write a table that a peer can write.
     pub(crate) table_watch: Arc<TableWatch>,
     /// Makes copies of the stored views, for peers and for backups.

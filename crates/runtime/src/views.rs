@@ -1,7 +1,8 @@
 //! Views: the read models that a node builds from the events of its journal.
 //!
-//! To *fold* an event is to apply it to a view. There are two kinds of view: a projection keeps its state in memory,
-//! and a table keeps rows in a database. For example, the projection `sales` adds up the pieces of all `Taken` events,
+//! To *fold* an event is to apply it to a view. There are three kinds of view: a projection keeps its state in memory,
+//! a table keeps rows in a database, and the indexes of an aggregate list its states in files.
+//! For example, the projection `sales` adds up the pieces of all `Taken` events,
 //! and a query reads the sum without reading any event.
 //!
 //! A node can normally rebuild a view by folding all events again. That is no longer possible once retention has
@@ -11,6 +12,8 @@
 //! The modules, in reading order:
 //! - [`projections`] folds events into states in memory, and saves those states in checkpoints.
 //! - [`tables`] folds events into the rows of a database, and runs the queries on them.
+//! - [`states`] reads single aggregates, and lists them by their indexes.
+//! - [`indexes`] keeps those indexes. They need no forgotten events, so the next three modules do not concern them.
 //! - [`provenance`] records which journal and which code a view came from, and which events the view lacks.
 //! - [`stored_view`] is the common interface to the files of a projection and of a table.
 //! - [`copies`] copies those files into backups and to other members, if a rebuild would lack forgotten events.
@@ -19,9 +22,11 @@
 //! `docs/reference/view-rules.md` has the rules that users rely on.
 
 pub(crate) mod copies;
+pub(crate) mod indexes;
 pub(crate) mod panics;
 mod part;
 pub(crate) mod projections;
 pub(crate) mod provenance;
+pub(crate) mod states;
 pub(crate) mod stored_view;
 pub(crate) mod tables;

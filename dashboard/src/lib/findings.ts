@@ -3,7 +3,7 @@ export const FINDINGS = [
   { code: "draining", class: "not-ready", severity: "critical", title: "A shutdown has begun on {node}" },
   { code: "journal-stopped", class: "not-ready", severity: "critical", title: "The journal has stopped on {node}" },
   { code: "journal-unavailable", class: "not-ready", severity: "critical", title: "{node} cannot record commands" },
-  { code: "node-behind", class: "not-ready", severity: "critical", title: "{node} cannot keep up with the cluster" },
+  { code: "node-behind", class: "not-ready", severity: "critical", title: "{node} has not caught up" },
   { code: "node-superseded", class: "not-ready", severity: "critical", title: "Another process has taken the name of {node}" },
   { code: "release-outdated", class: "not-ready", severity: "critical", title: "The release of {node} is outdated" },
   { code: "disk-space-low", class: "needs-operator", severity: "critical", title: "Disk space is low on {node}" },

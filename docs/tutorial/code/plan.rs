@@ -1,40 +1,44 @@
-//! The seating plan, and the query that reads it.
+//! The queries for one seat and for the seating plan.
 
-use std::collections::BTreeSet;
-
+use catga::States;
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 
-use crate::seats::{SeatReleased, SeatTaken};
+use crate::seats::Seat;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub struct Plan {
-    pub taken: BTreeSet<String>,
-}
+/// The hall has no more seats than this.
+const SEATS_MAX: usize = 2000;
 
-#[projection(name = "plan", version = 1)]
-impl Plan {
-    fn taken(&mut self, event: &SeatTaken) {
-        self.taken.insert(event.seat.clone());
-    }
-
-    fn released(&mut self, event: &SeatReleased) {
-        self.taken.remove(&event.seat);
-    }
+#[derive(Query, Serialize, Deserialize, ToSchema)]
+#[query(name = "seat.get", reply = Seat)]
+pub struct GetSeat {
+    pub seat: String,
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "plan.get", reply = Plan)]
 pub struct GetPlan {}
 
-/// The service that answers `GetPlan`.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Plan {
+    pub taken: Vec<String>,
+}
+
+/// The service that answers both queries.
 pub struct Plans {
-    pub plan: View<Plan>,
+    pub seats: States<Seat>,
 }
 
 #[service]
 impl Plans {
-    async fn get(&self, _query: GetPlan) -> Answer<Plan> {
-        Ok(self.plan.read(Plan::clone)?)
+    async fn seat(&self, query: GetSeat) -> Answer<Seat> {
+        // A seat without events is free.
+        let seat = self.seats.get(&query.seat).await?;
+        Ok(seat.unwrap_or(Seat { name: query.seat, holder: None }))
+    }
+
+    async fn plan(&self, _query: GetPlan) -> Answer<Plan> {
+        let taken = self.seats.by(Seat::TAKEN_NAME).take(SEATS_MAX).await?;
+        Ok(Plan { taken: taken.into_iter().map(|seat| seat.name).collect() })
     }
 }

@@ -1,6 +1,7 @@
 //! A seat: its events, its state, and the handlers that change it.
 
 use catga::prelude::*;
+use catga::utoipa::{self, ToSchema};
 
 use crate::api::{ReleaseSeat, TakeSeat, TicketError};
 
@@ -18,20 +19,28 @@ pub struct SeatReleased {
 }
 
 /// The state of one seat.
-#[derive(Clone, Default, Serialize)]
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct Seat {
+    pub name: String,
     /// The customer who has the seat, or `None` if it is free.
-    holder: Option<String>,
+    pub holder: Option<String>,
 }
 
 #[aggregate(name = "seat")]
 impl Seat {
     fn taken(&mut self, event: &SeatTaken) {
+        self.name = event.seat.clone();
         self.holder = Some(event.customer.clone());
     }
 
     fn released(&mut self, _event: &SeatReleased) {
         self.holder = None;
+    }
+
+    /// Lists the seats that are taken, by their names. Step 2 uses this index.
+    #[index]
+    pub fn taken_name(&self) -> Option<&str> {
+        self.holder.is_some().then_some(&self.name)
     }
 }
 

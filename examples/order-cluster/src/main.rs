@@ -13,9 +13,9 @@ use std::time::Duration;
 use catga::{Builder, Limits};
 use catga_crash_test::{Demo, demo};
 use catga_fleet::Launcher;
+use order_cluster::feed;
 use order_cluster::routes::{routes, routes_of_callers};
-use order_cluster::service::{self, readers};
-use order_cluster::{CLUSTER, feed};
+use order_cluster::service::{self, CLUSTER, readers};
 
 /// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
 /// builds leave mimalloc out, because it is slower when not optimized.

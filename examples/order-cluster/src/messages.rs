@@ -3,8 +3,7 @@
 use catga::prelude::*;
 use utoipa::ToSchema;
 
-use crate::order::Order;
-pub use crate::order::{OrderError, OrderId};
+use crate::order::{Order, OrderError, OrderId};
 
 /// Places an order.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
@@ -50,15 +49,6 @@ pub struct GetOrder {
     pub order_id: OrderId,
 }
 
-/// Returns the newest orders of a customer: the first [page](GetOrderPage).
-#[derive(Query, Debug, Serialize, Deserialize, ToSchema)]
-#[query(name = "order.of-customer", reply = CustomerOrders, error = OrderError)]
-#[serde(rename_all = "camelCase")]
-pub struct GetCustomerOrders {
-    /// Whose orders.
-    pub customer_id: String,
-}
-
 /// Returns the orders of a customer, the newest last: all up to 100,000, or a page.
 #[derive(Query, Debug, Serialize, Deserialize, ToSchema)]
 #[query(name = "order.page", reply = CustomerOrders, error = OrderError, check = check_page)]
@@ -77,7 +67,7 @@ fn check_page(page: &GetOrderPage, faults: &mut FieldFaults) {
     faults.require(page.limit != Some(0), "limit", "must be at least 1");
 }
 
-/// The answer to [`GetCustomerOrders`] and [`GetOrderPage`].
+/// The answer to [`GetOrderPage`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CustomerOrders {

@@ -10,13 +10,6 @@ use utoipa::ToSchema;
 #[serde(transparent)]
 pub struct OrderId(Uuid);
 
-impl OrderId {
-    /// Returns the 16 bytes that a table stores. The id as text would take 20 bytes more.
-    pub(crate) fn as_bytes(&self) -> &[u8; 16] {
-        self.0.as_bytes()
-    }
-}
-
 /// An order was placed.
 #[derive(Event, Debug, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order_id, tag = customer_id)]
@@ -90,6 +83,12 @@ impl Order {
     /// Marks the order as cancelled. The reason stays only in the event.
     pub fn cancelled(&mut self, _event: &OrderCancelled) {
         self.status = Status::Cancelled;
+    }
+
+    /// Lists the orders of each customer, the oldest first.
+    #[index]
+    pub fn customer(&self) -> &str {
+        &self.customer_id
     }
 }
 

@@ -5,9 +5,8 @@ mod queries;
 
 use catga::Uuid;
 use catga_testkit::{Golden, given};
-use order_cluster::book::OrderTable;
-use order_cluster::messages::{CancelOrder, CreateOrder, OrderError, OrderId};
-use order_cluster::order::{Order, OrderCancelled, OrderCreated, Status};
+use order_cluster::messages::{CancelOrder, CreateOrder};
+use order_cluster::order::{Order, OrderCancelled, OrderCreated, OrderError, OrderId, Status};
 use order_cluster::service::OrderCommands;
 
 fn id() -> OrderId {
@@ -68,6 +67,5 @@ fn events_of_former_releases_can_be_read() {
         .sample(created())
         .sample(cancelled())
         .aggregate::<Order>()
-        .table::<OrderTable>()
         .check();
 }

@@ -3,16 +3,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Outcome, Position, ReadLevel, Replied};
+use catga::{FaultCode, Outcome, ReadLevel, Replied};
 use catga_host::Host;
 use fastrand::Rng;
-use order_cluster::messages::{CancelOrder, CreateOrder, GetOrder, OrderError};
-use order_cluster::order::Order;
+use order_cluster::messages::{CancelOrder, CreateOrder};
+use order_cluster::order::{Order, OrderError};
 
 use crate::invariants::{
     check_one_cancellation, check_own_reply, check_read, check_same_answer, missing_order,
 };
 use crate::oracle::{Oracle, OrderState};
+use crate::order_service::OrderRead;
 use crate::tuning::Tuning;
 use crate::{Invariant, Violation};
 
@@ -361,41 +362,31 @@ impl Client {
             (0 | 1, _, Some(seen)) => (ReadLevel::Local, Some(seen)),
             _ => (ReadLevel::Linearizable, None),
         };
+        // Few reads use the list, since it has all orders of the customer.
+        let customer = (self.rng.u8(0..8) == 0).then(|| order.customer.clone());
         // A node that has shown the order may not have applied its cancellation yet.
         let mut expected = match (level, seen) {
             (ReadLevel::Local, None) => order.shown_by(node.node_index()),
             _ => order,
         };
-        let answer =
-            node.call(async move |node: Node| asked(&node, order_id, level, seen).await).await;
-        match answer {
-            None | Some(Err(Failure::Fault(_))) => Ok(()),
-            Some(Ok(order)) => {
-                let mut known = self.oracle.known.lock();
-                known.coverage.read(level, seen);
-                if !expected.is_cancelled() {
-                    // Another client may have requested a cancellation meanwhile.
-                    let now = known.orders.get(product).cloned().unwrap_or_default();
-                    expected.cancels = now.cancels.into_keys().map(|key| (key, None)).collect();
-                }
-                check_read(&mut known, &expected, &order)
-            }
-            Some(Err(Failure::Domain(rejection))) => {
-                Err(missing_order(&mut self.oracle.known.lock(), product, level, rejection))
-            }
-        }
-    }
-}
+        let read = OrderRead { order_id, level, seen, customer };
+        let Some(answers) = node.call(|node| read.answers(node)).await else { return Ok(()) };
 
-async fn asked(
-    node: &Node,
-    order_id: order_cluster::messages::OrderId,
-    level: ReadLevel,
-    seen: Option<Position>,
-) -> Answer<Order, OrderError> {
-    let asking = node.ask(GetOrder { order_id }).level(level);
-    match seen {
-        Some(seen) => asking.after(seen).await,
-        None => asking.await,
+        let mut known = self.oracle.known.lock();
+        if !expected.is_cancelled() {
+            // Another client may have requested a cancellation meanwhile.
+            let now = known.orders.get(product).cloned().unwrap_or_default();
+            expected.cancels = now.cancels.into_keys().map(|key| (key, None)).collect();
+        }
+        if answers.iter().any(Result::is_ok) {
+            known.coverage.read(level, seen);
+        }
+        answers.into_iter().try_for_each(|answer| match answer {
+            Ok(order) => check_read(&mut known, &expected, &order),
+            Err(Failure::Domain(rejection)) => {
+                Err(missing_order(&mut known, product, level, rejection))
+            }
+            Err(Failure::Fault(_)) => Ok(()),
+        })
     }
 }

@@ -92,6 +92,10 @@ impl ClusterSimulation {
         let mut tuning = Tuning::draw(&mut rng);
         // The clients of the workload retry for as long as the faults last.
         tuning.key_retention = tuning.key_retention.filter(|_| plan.nodes == Nodes::Three);
+        if plan.nodes != Nodes::Three {
+            // All indexes of the workload have only a few kilobytes.
+            tuning.unsaved_index_bytes = Some(1 << rng.clone().fork().u32(0..=11));
+        }
         host.trace().note(format_args!("{tuning:?}"));
         let network = SimNetwork::new(rng.u64(..), host.trace());
         network.set_name_service(tuning.names);
@@ -107,7 +111,7 @@ impl ClusterSimulation {
         let faulty_client =
             FaultyServiceClient::new(Arc::clone(&oracle), Arc::clone(&observations), rng.u64(..));
         let faulty_client = Arc::new(Mutex::new(faulty_client));
-        let monitor = Monitor::new(&oracle, tuning.engine_limits());
+        let monitor = Monitor::new(&oracle, &tuning);
         let host = Arc::clone(host);
         Self {
             host,

@@ -1,20 +1,27 @@
+mod probes;
 mod retention;
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
-use catga::prelude::*;
+use catga::ReadLevel;
+use catga_journal::observed::Probe;
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{CrashState, CrashStates, Recording};
 use fastrand::Rng;
-use order_cluster::messages::{CreateOrder, GetCustomerOrders};
+use order_cluster::messages::CreateOrder;
 use order_cluster::order::Order;
 
+use self::probes::Probes;
 pub use self::retention::RetentionRecording;
 use crate::faulty_service::Observations;
-use crate::single_node;
 use crate::tuning::Tuning;
-use crate::{Coverage, Invariant, Violation};
+use crate::{Coverage, Invariant, Violation, order_service, single_node};
+
+const CUSTOMER: &str = "c";
+
+/// 60 orders then give five tables of the indexes, of which four are merged.
+const ORDERS_PER_SAVE: usize = 12;
 
 /// The disk operations of a run, to be checked against a power cut after each of them.
 ///
@@ -31,7 +38,17 @@ pub struct CrashRecording {
 }
 
 /// Records a node that accepts `orders` orders, four at a time, and shuts down.
+///
+/// # Panics
+/// If the node never saves its indexes.
 pub fn record(seed: u64, orders: usize) -> CrashRecording {
+    let probes = Probes::of_indexes();
+    let recorded = probes.observe(|| record_orders(seed, orders));
+    assert_eq!(probes.missing(&[Probe::SavedIndexes]), [], "seed {seed} does not reach these");
+    recorded
+}
+
+fn record_orders(seed: u64, orders: usize) -> CrashRecording {
     catga_testkit::run(seed, async |host| {
         let tuning = Tuning::draw(&mut Rng::with_seed(seed));
         host.disk().set_sync_time(std::time::Duration::ZERO..=std::time::Duration::ZERO);
@@ -46,6 +63,10 @@ pub fn record(seed: u64, orders: usize) -> CrashRecording {
                 let recorded = host.disk().recorded();
                 acknowledged.push((recorded, answer.expect("nothing is wrong with the disk")));
             }
+            // No time passes here, so the indexes take new orders only for a query.
+            if first % ORDERS_PER_SAVE == 0 {
+                order_service::lists(&node, CUSTOMER, ReadLevel::Local).await.expect("it lists");
+            }
         }
         node.shutdown().await;
         let recording = host.disk().recording().expect("it records");
@@ -56,8 +77,12 @@ pub fn record(seed: u64, orders: usize) -> CrashRecording {
 }
 
 /// Calls `check` with a machine on one state of `every`, and with the number of operations before that state.
+///
+/// # Panics
+/// If no node continues saved indexes.
 fn check_states(
     recording: &Recording,
+    probes: &Arc<Probes>,
     seed: u64,
     every: usize,
     check: impl AsyncFn(&Arc<VirtualHost>, usize) -> Result<(), Violation>,
@@ -65,16 +90,18 @@ fn check_states(
     let mut states = CrashStates::new(recording.clone(), seed).random(2);
     let mut checked = 0;
     for CrashState { after, lost, disk, .. } in states.by_ref().step_by(every) {
-        let verdict = catga_testkit::run(seed, async |_| {
+        let check_state = async |_| {
             let host = VirtualHost::with_disk(seed, disk);
             let verdict = check(&host, after).await;
             host.crash().await;
             verdict
-        });
-        verdict
+        };
+        probes
+            .observe(|| catga_testkit::run(seed, check_state))
             .map_err(|violation| violation.after(format!("operation {after}, {lost:?} lost")))?;
         checked += 1;
     }
+    assert_eq!(probes.missing(&[Probe::ResumedIndexes]), [], "seed {seed} does not reach these");
     let mut coverage = Coverage::default();
     coverage.take(&states.counts());
     Ok((checked, coverage))
@@ -89,7 +116,7 @@ fn writes_zeros(line: &str) -> Option<bool> {
 }
 
 fn order(number: usize) -> CreateOrder {
-    CreateOrder { product_id: format!("p{number}"), quantity: 1, customer_id: "c".to_owned() }
+    CreateOrder { product_id: format!("p{number}"), quantity: 1, customer_id: CUSTOMER.to_owned() }
 }
 
 impl CrashRecording {
@@ -109,22 +136,21 @@ impl CrashRecording {
     /// # Errors
     /// The first violation, with the operation after which it occurs.
     pub fn check(&self, seed: u64, every: usize) -> Result<(usize, Coverage), Violation> {
-        let check =
-            async |host: &Arc<VirtualHost>, after| self.compare(after, &self.found(host).await?);
-        check_states(&self.recording, seed, every, check)
+        let check = async |host: &Arc<VirtualHost>, after| {
+            self.found(host).await?.iter().try_for_each(|found| self.compare(after, found))
+        };
+        check_states(&self.recording, &Probes::of_indexes(), seed, every, check)
     }
 
-    async fn found(&self, host: &Arc<VirtualHost>) -> Result<Vec<Order>, Violation> {
+    /// Returns the orders in the index, and those in the projection.
+    async fn found(&self, host: &Arc<VirtualHost>) -> Result<[Vec<Order>; 2], Violation> {
         let started =
             single_node::start(host.clone(), &self.tuning, &Arc::<Observations>::default()).await;
         let (node, _) = started.map_err(|error| {
             Invariant::Liveness.broken(format!("the node does not start: {error}"))
         })?;
-        match node.ask(GetCustomerOrders { customer_id: "c".to_owned() }).await {
-            Ok(found) => Ok(found.orders),
-            Err(Failure::Domain(_)) => Ok(Vec::new()),
-            Err(Failure::Fault(fault)) => Err(Invariant::Liveness.broken(fault.to_string())),
-        }
+        let lists = order_service::lists(&node, CUSTOMER, ReadLevel::Local).await;
+        lists.map_err(|fault| Invariant::Liveness.broken(fault.to_string()))
     }
 
     fn compare(&self, after: usize, found: &[Order]) -> Result<(), Violation> {

@@ -31,6 +31,7 @@ pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
         Failpoint::PassOutlivesRestore,
         Failpoint::OutdatedViewCopy,
         Failpoint::BucketWithoutErasures,
+        Failpoint::IndexKeepsFormerEntries,
     ]);
     Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(later)
 }
@@ -142,6 +143,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
             "a guard does not cover the older view that its handler has read"
         }
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
+        Failpoint::IndexKeepsFormerEntries => "an index keeps the entries of former values",
         Failpoint::ForgetsBeforeViews => "events are forgotten before a view has stored them",
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
         Failpoint::PausedSagaUnreported => "a paused saga is no finding",

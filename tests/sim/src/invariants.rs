@@ -16,6 +16,7 @@ mod history_reads;
 mod isolation;
 mod leaders;
 mod leases;
+mod lists;
 mod liveness;
 mod members;
 mod model;
@@ -48,6 +49,7 @@ pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, for
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
 pub(crate) use self::leases::{Claimed, HOLDER_PREFIX, Holdings};
+pub(crate) use self::lists::{ListCheck, OpenAccounts};
 pub(crate) use self::liveness::{SERVE_WAIT, check_started, eventually};
 pub(crate) use self::members::{check_removal_noticed, check_removed_read, members_agree};
 pub(crate) use self::model::{check_model, check_refusals, check_repeated, missing_effect};

@@ -5,7 +5,8 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga_host::Host;
 use fastrand::Rng;
-use order_cluster::messages::{CreateOrder, OrderId};
+use order_cluster::messages::CreateOrder;
+use order_cluster::order::OrderId;
 
 use crate::background::BackgroundClient;
 use crate::client::Endpoint;

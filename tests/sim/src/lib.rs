@@ -27,6 +27,7 @@ mod log;
 mod monitor;
 mod nemesis;
 mod oracle;
+mod order_service;
 mod run;
 mod single_node;
 mod tuning;

@@ -12,6 +12,7 @@ use crate::invariants::{
     check_labels_recorded_once,
 };
 use crate::oracle::Oracle;
+use crate::tuning::Tuning;
 use crate::workload::history::History;
 use crate::{Invariant, Violation};
 
@@ -25,6 +26,7 @@ pub(crate) struct Monitor {
     holdings: OnceLock<Arc<Holdings>>,
     /// The bytes of a large state, and those of a frame of its checkpoint.
     thresholds: OnceLock<(usize, usize)>,
+    unsaved_index_bytes: Option<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -40,10 +42,16 @@ struct MonitorState {
 
 impl Monitor {
     /// Violations are reported to `oracle`.
-    pub(crate) fn new(oracle: &Arc<Oracle>, limits: Limits) -> Arc<Self> {
-        let (oracle, seen, history) = (Arc::clone(oracle), Mutex::default(), OnceLock::new());
-        let (holdings, thresholds) = Default::default();
-        Arc::new(Self { oracle, limits, seen, history, holdings, thresholds })
+    pub(crate) fn new(oracle: &Arc<Oracle>, tuning: &Tuning) -> Arc<Self> {
+        Arc::new(Self {
+            oracle: Arc::clone(oracle),
+            limits: tuning.engine_limits(),
+            seen: Mutex::default(),
+            history: OnceLock::new(),
+            holdings: OnceLock::new(),
+            thresholds: OnceLock::new(),
+            unsaved_index_bytes: tuning.unsaved_index_bytes,
+        })
     }
 
     /// Adds each effect that counts to `history`.
@@ -142,8 +150,11 @@ impl Observer for Monitor {
     }
 
     fn threshold(&self, threshold: Threshold) -> Option<usize> {
-        let (large_bytes, frame_bytes) = *self.thresholds.get()?;
-        Some(if threshold == Threshold::Frame { frame_bytes } else { large_bytes })
+        match threshold {
+            Threshold::LargeState => self.thresholds.get().map(|(large_bytes, _)| *large_bytes),
+            Threshold::Frame => self.thresholds.get().map(|(_, frame_bytes)| *frame_bytes),
+            Threshold::UnsavedIndexes => self.unsaved_index_bytes,
+        }
     }
 
     fn entries_lost(&self) {

@@ -10,7 +10,6 @@ use catga_journal::observed;
 use catga_testkit::disk::Counts;
 use catga_testkit::{Trace, VirtualHost};
 use fastrand::Rng;
-use order_cluster::messages::GetCustomerOrders;
 use tokio::sync::Mutex;
 
 use crate::background::BackgroundClient;
@@ -28,7 +27,7 @@ use crate::nemesis::{ProcessEnd, inject_faults};
 use crate::oracle::{Oracle, VIOLATION};
 use crate::single_node::{self, JournalHandle};
 use crate::tuning::Tuning;
-use crate::{Coverage, Invariant, Log, Violation, applications, cluster};
+use crate::{Coverage, Invariant, Log, Violation, applications, cluster, order_service};
 
 /// Parameters of a run.
 #[derive(Clone, Copy, Debug)]
@@ -186,7 +185,7 @@ impl NodeSimulation {
         let busy_stream = BusyStreamClient::new(Arc::clone(&oracle), rng.u64(..));
         let busy_stream = Arc::new(Mutex::new(busy_stream));
         let (monitor, host, seen) =
-            (Monitor::new(&oracle, tuning.engine_limits()), Arc::clone(host), Offset::ZERO);
+            (Monitor::new(&oracle, &tuning), Arc::clone(host), Offset::ZERO);
         Self {
             host,
             rng,
@@ -320,14 +319,11 @@ impl NodeSimulation {
         for client in &self.clients {
             let name = client.lock().await.name().to_owned();
             let acknowledged = self.oracle.known.lock().acknowledged(&name);
-            let shown = match node.ask(GetCustomerOrders { customer_id: name.clone() }).await {
-                Ok(shown) => shown.orders,
-                Err(Failure::Domain(_)) => Vec::new(),
-                Err(Failure::Fault(error)) => return Err(fault(error)),
-            };
-            let known = &mut self.oracle.known.lock();
-            check_no_duplicates(known, &shown)?;
-            check_durable(known, &acknowledged, &shown)?;
+            for shown in order_service::lists(node, &name, ReadLevel::Local).await.map_err(fault)? {
+                let known = &mut self.oracle.known.lock();
+                check_no_duplicates(known, &shown)?;
+                check_durable(known, &acknowledged, &shown)?;
+            }
         }
         let evaluated = &mut Evaluations::default();
         let judged = check_history(&**handle, evaluated).await;

@@ -7,11 +7,11 @@ use catga_core::NodeName;
 use catga_engine::KEYS_IN_STATE;
 use catga_host::Host;
 use catga_journal::Replica;
-use order_cluster::service::Orders;
 use parking_lot::Mutex;
 
 use crate::busy_stream::BusyStream;
 use crate::faulty_service::{FaultyService, Observations};
+use crate::order_service;
 use crate::tuning::Tuning;
 
 const DATA: &str = "/data/node1";
@@ -30,11 +30,10 @@ pub(crate) async fn start(
     let opened = Arc::default();
     let backend = ObservedSingleNode { tuning: tuning.clone(), opened: Arc::clone(&opened) };
     let limits = tuning.limits(host.now());
-    let node = Catga::builder()
+    let node = order_service::add(Catga::builder())
         .name(NAME)
         .host(host)
         .limits(limits)
-        .service(|wiring| Orders { book: wiring.projection() })
         .service(faulty_service(observations, NAME))
         .service(|wiring| BusyStream { guard: wiring.projection() })
         .backend(backend)

@@ -30,6 +30,8 @@ pub(crate) struct Tuning {
     pub(crate) names: NameService,
     /// Whether disks copy on write: then a full disk rejects even writes to reserved space.
     pub(crate) copies_on_write: bool,
+    /// The size at which a node saves its indexes; `None` is the default, which no run reaches.
+    pub(crate) unsaved_index_bytes: Option<usize>,
 }
 
 impl Tuning {
@@ -98,6 +100,8 @@ impl Tuning {
             corrupts_disks,
             names,
             copies_on_write: late.u8(0..4) == 0,
+            // A save syncs the journal, which could hide that another sync is missing. So half of the runs have none.
+            unsaved_index_bytes: late.bool().then(|| 1 << late.u32(10..=15)),
         }
     }
 }

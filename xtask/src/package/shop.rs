@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command, thread, time::Duration};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use catga_servers::Port;
 
 use crate::step::read;
@@ -13,6 +13,10 @@ const PATIENT_CURL: &str = "curl() { command curl --silent --fail --noproxy '*' 
 
 /// The sample order is paid, and the README's own is placed.
 const SALES: &str = r#"{"orders":2,"cents":2900}"#;
+
+/// Only the README's own order waits for its payment.
+const UNPAID: &str =
+    r#"{"items":[{"number":2,"item":"cup","cents":900,"status":"unpaid"}],"next":null}"#;
 
 pub(super) fn take_order(binary: &Path, dir: &Path) -> Result<()> {
     let reserved = Port::reserve()?;
@@ -42,6 +46,8 @@ fn order(dir: &Path, port: &str) -> Result<()> {
         sales = send(&format!("curl localhost:{port}/sales"))?;
         if sales == SALES {
             println!("The shop has taken the order: {sales}");
+            let unpaid = send(&format!("curl 'localhost:{port}/orders?status=unpaid'"))?;
+            ensure!(unpaid == UNPAID, "the unpaid orders are {unpaid}, not {UNPAID}");
             return Ok(());
         }
         thread::sleep(Duration::from_secs(1));

@@ -3,12 +3,14 @@
 //!
 //! - `shop` has the commands, their handlers, and the saga that places an order. Begin there.
 //! - `order` has the events of an order and its aggregate.
+//! - `queries` reads one order, and lists orders by their status.
 //! - `sales` has a projection that sums up the orders, and the query that reads it.
 //! - `mail` has a subscriber that tells customers about their orders.
 //! - `warehouse` stands in for an external system.
 
 mod mail;
 mod order;
+mod queries;
 mod sales;
 mod shop;
 #[cfg(test)]
@@ -25,6 +27,7 @@ use catga_fleet::Launcher;
 
 use crate::mail::Mail;
 use crate::order::Order;
+use crate::queries::{GetOrder, ListOrders, Queries};
 use crate::sales::{GetSales, Reports};
 use crate::shop::{PayOrder, PlaceOrder, Shop};
 
@@ -44,6 +47,7 @@ fn main() -> ExitCode {
 fn services(builder: Builder) -> Builder {
     builder
         .service(|_| Shop::default())
+        .service(|wiring| Queries { orders: wiring.states() })
         .service(|wiring| Reports { sales: wiring.projection() })
         .service(|_| Mail)
         .singleton("sample-order", |node, _lease| place_sample_order(node))
@@ -54,6 +58,8 @@ fn routes() -> Routes {
     Routes::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
         .route("/orders", post::<PlaceOrder>())
+        .route("/orders", get::<ListOrders>())
+        .route("/orders/{order}", get::<GetOrder>())
         .route("/orders/{order}/payment", post::<PayOrder>())
         .route("/sales", get::<GetSales>())
         .history::<Order>()

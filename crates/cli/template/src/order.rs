@@ -3,7 +3,9 @@
 //! Each order has its own stream of events. `stream = Order, key = order` puts an event into the stream of the order
 //! that its field `order` names.
 
+use catga::IndexKey;
 use catga::prelude::*;
+use catga::utoipa::{self, ToSchema};
 
 /// An order was created, after its item was reserved.
 #[derive(Event, Serialize, Deserialize)]
@@ -31,27 +33,34 @@ pub(crate) struct Cancelled {
     pub(crate) refund_cents: u32,
 }
 
-/// The state of one order. A handler loads it to decide on a command.
-#[derive(Clone, Debug, Serialize)]
+/// The state of one order. A handler loads it to decide on a command, and the queries return it.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Order {
+    pub(crate) number: u64,
     pub(crate) item: String,
     pub(crate) cents: u32,
     pub(crate) status: Status,
 }
 
 /// Whether an order still waits for its payment.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(IndexKey, Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
     Unpaid,
     Paid,
     Cancelled,
 }
 
-// Each method applies one type of event. The method without `self` creates the state from the first event.
+// Each method with an event applies that type of event. The one without `self` creates the state from the first event.
 #[aggregate(name = "order")]
 impl Order {
     fn created(event: &Created) -> Self {
-        Self { item: event.item.clone(), cents: event.cents, status: Status::Unpaid }
+        Self {
+            number: event.order,
+            item: event.item.clone(),
+            cents: event.cents,
+            status: Status::Unpaid,
+        }
     }
 
     fn paid(&mut self, _event: &Paid) {
@@ -60,5 +69,11 @@ impl Order {
 
     fn cancelled(&mut self, _event: &Cancelled) {
         self.status = Status::Cancelled;
+    }
+
+    /// Lists the orders by their status. A query names this index as `Order::STATUS`.
+    #[index]
+    pub(crate) fn status(&self) -> Status {
+        self.status
     }
 }

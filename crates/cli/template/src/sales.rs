@@ -1,7 +1,7 @@
 //! A projection that sums up all orders, and the query that reads it.
 //!
-//! Each node keeps a projection in memory, so this one has only sums. A list of all orders belongs in a `#[table]`,
-//! which is kept in SQL.
+//! Each node keeps a projection in memory, so this one has only sums. A list of orders comes from an index, as in
+//! `queries.rs`.
 
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};

@@ -7,6 +7,7 @@ use catga::status::SagaState;
 use catga_testkit::{Wait, given};
 
 use crate::order::{Cancelled, Created, Order, Paid, Status};
+use crate::queries::{GetOrder, ListOrders, Queries};
 use crate::sales::Sales;
 use crate::shop::{OrderError, PayOrder, PlaceOrder, Shop};
 
@@ -40,6 +41,31 @@ fn sales_leave_out_cancelled_orders() {
         .events([paid(1), paid(2)])
         .event(Cancelled { order: 2, refund_cents: 900 });
     assert_eq!(history.projection::<Sales>(), Sales { orders: 1, cents: 900 });
+}
+
+/// `States` reads from a node, so this test starts one in memory.
+#[test]
+fn unpaid_orders_are_listed_newest_first() {
+    catga_testkit::run(1, async |host| {
+        let builder = Catga::builder().service(|wiring| Queries { orders: wiring.states() });
+        let node = builder.host(host).start().await.expect("it starts");
+        for order in 1..=4 {
+            node.publish(created(order)).await.expect("it is recorded");
+        }
+        node.publish(paid(2)).await.expect("it is recorded");
+
+        let unpaid = |after| {
+            node.ask(ListOrders { status: Status::Unpaid, page: catga::Page { after, limit: 2 } })
+        };
+        let first_page = unpaid(None).await.expect("a page").map(|order| order.number);
+        assert_eq!(first_page.items, [4, 3]);
+        let last_page = unpaid(first_page.next).await.expect("a page").map(|order| order.number);
+        assert_eq!(last_page.items, [1]);
+        assert_eq!(last_page.next, None);
+
+        let paid_order = node.ask(GetOrder { order: 2 }).await.expect("it exists");
+        assert_eq!(paid_order.status, Status::Paid);
+    });
 }
 
 #[test]

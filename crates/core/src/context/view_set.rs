@@ -15,7 +15,7 @@ impl ViewSet {
 
     /// Notes that the current future reads these views.
     #[inline]
-    pub(crate) fn note_read(self) {
+    pub fn note_read(self) {
         NOTES.with(|notes| notes.views.set(notes.views.get() | self.0));
     }
 

@@ -33,8 +33,17 @@ pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
     if let Some(alike) = AlikeVariants::of::<T>() {
         return Some(alike.within);
     }
-    let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes).ok()?;
-    found.skipped(converted_fields(&value), &|| omitted_fields(&value))
+    decode_with_skipped_field::<F, T>(bytes).ok()?.1
+}
+
+/// Decodes a `T`, and names a struct in it that has a field which the bytes lack. Unlike [`struct_with_skipped_field`],
+/// it leaves out the slow search for variants.
+pub(crate) fn decode_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<&'static str>), DecodeError> {
+    let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes)?;
+    let skipped = found.skipped(converted_fields(&value), &|| omitted_fields(&value));
+    Ok((value, skipped))
 }
 
 /// Decodes a `T`, and gives it with the result of [`struct_with_skipped_field`].

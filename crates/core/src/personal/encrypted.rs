@@ -11,7 +11,7 @@ use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{PersonId, Personal, PersonalForm, decryption};
-use crate::{Fault, Format, SqlValue, ToSqlValue, Wire};
+use crate::{Fault, Format, SqlValue, ToSqlValue, Wire, hex};
 
 impl<T: Wire, F: Format> Serialize for Personal<T, F> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -92,7 +92,7 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
 
 impl<T, F> ToSqlValue for Personal<T, F> {
     fn to_sql_value(&self) -> SqlValue {
-        SqlValue::Text(format!("{PREFIX}{} {}", hex(&self.encrypted), self.stored_person()))
+        SqlValue::Text(format!("{PREFIX}{} {}", hex::encode(&self.encrypted), self.stored_person()))
     }
 }
 
@@ -101,16 +101,8 @@ const PREFIX: &str = "encrypted ";
 
 const NOT_HEX: &str = "it is not hexadecimal";
 
-fn hex(bytes: &[u8]) -> String {
-    let digit = |value: u8| char::from_digit(u32::from(value), 16).unwrap_or_default();
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}
-
 fn parse_hex(text: &str) -> Option<Bytes> {
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    let bytes = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?));
-    bytes.collect::<Option<Vec<u8>>>().map(Bytes::from)
+    hex::decode(text).map(Bytes::from)
 }
 
 struct Encrypted(Bytes);
@@ -120,7 +112,7 @@ impl Serialize for Encrypted {
         if !serializer.is_human_readable() {
             return serializer.serialize_bytes(&self.0);
         }
-        serializer.serialize_str(&hex(&self.0))
+        serializer.serialize_str(&hex::encode(&self.0))
     }
 }
 

@@ -3,6 +3,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use super::{IndexName, StagedPerson};
+use crate::stream::KeyCheck;
 use crate::{
     Aggregate, AttemptId, Boundary, Condition, EventIdentity, EventShape, Fault, FaultCode, Offset,
     RecordedEvent, SnapshotCodec, StreamName,
@@ -143,6 +144,24 @@ impl AggregateState {
 }
 
 crate::debug_struct!(AggregateState, |it| version: it.version, undecided: it.undecided);
+
+/// Reads the state of an aggregate outside of a transaction; none if its stream does not exist or has ended.
+///
+/// # Errors
+/// As [`Tx::load`](crate::Tx::load).
+pub async fn read_state<A: Aggregate>(
+    source: &dyn Source,
+    stream: &StreamName,
+) -> Result<Option<A>, Fault> {
+    let state = match RecordedAggregate::<A>::read(source, stream).await {
+        Err(fault) if fault.code() == FaultCode::StreamEnded => return Ok(None),
+        recorded => recorded?.state,
+    };
+    if state.is_none() {
+        KeyCheck::of_aggregate::<A>(stream).map_err(Fault::internal)?;
+    }
+    Ok(state.map(Arc::unwrap_or_clone))
+}
 
 /// An aggregate as read from the source, without the events of the transaction.
 pub(super) struct RecordedAggregate<A> {

@@ -5,7 +5,7 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 use syn::{LitStr, Type};
 
-use crate::fold::{FoldKind, FoldMethod, assertion, steps, visits};
+use crate::fold::{FoldKind, FoldMethod, assertion, index, steps, visits};
 use crate::syntax::block;
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, or_default, seconds, stored_name};
@@ -15,7 +15,7 @@ const FOLD: FoldKind =
     FoldKind { attribute: "aggregate", can_construct: true, returns_rows: false };
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
-    let block = match block::parse(FOLD.attribute, item) {
+    let mut block = match block::parse(FOLD.attribute, item) {
         Ok(block) => block,
         Err(tokens) => return tokens,
     };
@@ -38,7 +38,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
              are stored under it",
         );
     }
-    let steps = steps(&block, FOLD, &mut errors);
+    let (indexes, fold_block) = index::take(&mut block, &mut errors);
+    let steps = steps(&fold_block, FOLD, &mut errors);
     if !block.generics.params.is_empty() {
         return quote!(#block #errors);
     }
@@ -107,10 +108,13 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
                 ::core::option::Option::Some(#root::plumbing::SnapshotCodec::#codec.compared_by(#digest));
         }
     });
+    let index_constants = index::constants(&root, state, &indexes);
+    let indexing = index::indexing(&root, &category, &fold_block, &indexes);
     quote! {
         #block
         #errors
         #assertion
+        #index_constants
         impl #root::Stream for #state {
             const CATEGORY: &'static str = #category;
             #place_of
@@ -121,6 +125,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             const USES_META: bool = #uses_meta;
             #forget_after
             #snapshots
+            #indexing
 
             fn fold(
                 #state_argument: ::core::option::Option<Self>,

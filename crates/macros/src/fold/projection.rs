@@ -16,7 +16,7 @@ const FOLD: FoldKind =
     FoldKind { attribute: "projection", can_construct: false, returns_rows: false };
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
-    let block = match block::parse(FOLD.attribute, item) {
+    let mut block = match block::parse(FOLD.attribute, item) {
         Ok(block) => block,
         Err(tokens) => return tokens,
     };
@@ -52,6 +52,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         );
     }
     let steps = steps(&block, FOLD, &mut errors);
+    super::index::remove_attributes(&mut block);
     if !block.generics.params.is_empty() {
         return quote!(#block #errors);
     }

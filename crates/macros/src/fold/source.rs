@@ -6,12 +6,13 @@ use syn::{FnArg, ImplItem, ImplItemFn, ItemImpl, LitStr, Type};
 
 use crate::syntax::block::cfgs;
 
+const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+
 /// Hashes the body of each method with the type of its event, so that swapped bodies count. Comments, layout, and the
 /// names and the order of the methods do not count.
 ///
 /// The hash is stored, so it must not depend on how a compiler prints tokens.
 fn fold_hashes(block: &ItemImpl) -> Vec<u64> {
-    const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     let hashes = methods(block).map(|method| {
         let (event, body) = (event_type(method), &method.block);
         // FNV is almost linear, so the sums of swapped bodies could be equal without this mix.
@@ -21,8 +22,13 @@ fn fold_hashes(block: &ItemImpl) -> Vec<u64> {
     hashes.collect()
 }
 
-fn folds_hash(block: &ItemImpl) -> u64 {
+pub(super) fn folds_hash(block: &ItemImpl) -> u64 {
     fold_hashes(block).into_iter().fold(0, u64::wrapping_add)
+}
+
+/// Hashes the signature and the body of a method with `#[index]`.
+pub(super) fn index_hash(ImplItemFn { sig, block, .. }: &ImplItemFn) -> u64 {
+    extend(FNV_BASIS, quote!(#sig #block))
 }
 
 /// Generates the constants by which a node compares the folds with those of a stored view.

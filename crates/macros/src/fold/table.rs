@@ -19,7 +19,7 @@ const FOLD: FoldKind = FoldKind { attribute: "table", can_construct: false, retu
 const NAME_MAX: usize = 48;
 
 pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
-    let block = match block::parse(FOLD.attribute, item) {
+    let mut block = match block::parse(FOLD.attribute, item) {
         Ok(block) => block,
         Err(tokens) => return tokens,
     };
@@ -55,6 +55,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         }
     }
     let mut steps = steps(&block, FOLD, &mut errors);
+    super::index::remove_attributes(&mut block);
     for step in &mut steps {
         // Without a state, a method takes events from any place of a stream.
         step.constructs = false;

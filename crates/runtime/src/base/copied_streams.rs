@@ -40,12 +40,16 @@ impl CopiedStreams {
     /// base a decision on a copy.
     #[inline]
     pub(crate) fn check_own(&self, stream: &StreamName) -> Result<(), Fault> {
-        if self.has_any()
-            && let Some(source) = self.source_of(stream.category())
-        {
-            return Err(copied_stream_fault(stream.category(), source));
+        if self.has_any() {
+            self.check_not_copied(stream.category())?;
         }
         self.check_shard(stream)
+    }
+
+    /// Fails if the streams of `category` are copies.
+    #[inline]
+    pub(crate) fn check_not_copied(&self, category: &str) -> Result<(), Fault> {
+        self.source_of(category).map_or(Ok(()), |source| Err(copied_stream_fault(category, source)))
     }
 
     /// Fails if `stream` belongs to another shard.

@@ -94,6 +94,11 @@ impl NamedFiles {
         self.dir.join(file_name(name, self.extension))
     }
 
+    /// The free space of the directory's file system in bytes, if it is known. Blocks the thread.
+    pub(crate) fn free_space(&self) -> Option<u64> {
+        self.files.space(&self.dir).ok()
+    }
+
     /// False if the directory is missing, empty or unreadable. Blocks the thread.
     pub(crate) fn has_files(&self) -> bool {
         self.files.list(&self.dir).is_ok_and(|names| !names.is_empty())

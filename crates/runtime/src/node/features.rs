@@ -23,10 +23,11 @@ use crate::command::people::{erase, person};
 use crate::leases;
 use crate::maintenance::people::{find_person, rotate_keys};
 use crate::sends::schedules::Schedules;
+use crate::views::states::DeclaredStates;
 use crate::{
     Appending, Backup, BackupError, Backups, EventExport, EventImport, Events, Exports,
     ImportHandle, LeaseRequest, LeaseStatus, Listing, Pauses, People, SagaHandle, Sagas,
-    ScheduleStatus, Sends, StateHistory,
+    ScheduleStatus, Sends, StateHistory, States,
 };
 
 const LOG_TARGET: &str = "catga_runtime::node::features";
@@ -111,6 +112,16 @@ impl Node {
     /// As [`state`](Self::state), by the name of the stream.
     pub fn state_named<A: Aggregate>(&self, stream: StreamName) -> StateHistory<A> {
         StateHistory::new(self.0.clone(), stream)
+    }
+
+    /// Reads the current aggregates `A` from outside of a service, as in a test or an axum handler.
+    ///
+    /// Its lists need the indexes of `A`, which the node keeps if a service has these [`States`], or if the builder
+    /// [declares](crate::Builder::aggregate) the aggregate.
+    pub fn states<A: Aggregate>(&self) -> States<A> {
+        let declared = DeclaredStates::find::<A>(&self.0.states).cloned();
+        let node: Arc<dyn Running> = self.0.clone();
+        States::new(Late::of(&node), declared.unwrap_or_else(DeclaredStates::without_indexes::<A>))
     }
 
     /// The saga that the command `C` has begun under the idempotency key `key`.

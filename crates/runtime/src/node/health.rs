@@ -88,10 +88,11 @@ impl Node {
         self.0.monitoring.checks.add(Arc::new(check));
     }
 
-    /// The status of each projection, and then of each table.
+    /// The status of each projection, then of each table, and then of the indexes of each aggregate.
     pub fn projections(&self) -> Vec<ProjectionStatus> {
         let mut status = self.0.projections.status(&*self.0.context.journal);
         status.extend(self.0.tables.status(&*self.0.context.journal));
+        status.extend(self.0.indexers.0.iter().map(|indexer| indexer.status(&self.0.context)));
         status
     }
 
@@ -159,7 +160,8 @@ fn blocking_findings(node: &Node) -> Vec<Finding> {
         found.push(FindingCode::JournalUnavailable.finding(why));
     }
 
-    if let Some(why) = journal.behind().or_else(|| node.0.table_watch.reason()) {
+    let of_views = || node.0.indexers.behind(&**journal).or_else(|| node.0.table_watch.reason());
+    if let Some(why) = journal.behind().or_else(of_views) {
         found.push(FindingCode::NodeBehind.finding(why));
     }
     if let Some(fault) = commands.ids.superseded.get() {

@@ -84,7 +84,7 @@ impl Gauges {
             ),
             view_size: metrics.add(
                 "view_size",
-                "Size of the last checkpoint of a projection, or of the files of a table",
+                "Size of the last checkpoint of a projection, or of the files of a table or of indexes",
                 Some(Unit::Bytes),
             ),
             table_throttled: metrics.add(
@@ -175,6 +175,9 @@ impl Gauges {
 
         for (name, bytes) in node.0.projections.sizes() {
             self.view_size.set(&[("kind", "projection"), ("name", name)], bytes);
+        }
+        for indexer in &node.0.indexers.0 {
+            self.view_size.set(&[("kind", "indexes"), ("name", indexer.name())], indexer.bytes());
         }
         for (name, bytes) in node.0.tables.sizes() {
             self.view_size.set(&[("kind", "table"), ("name", name)], bytes);

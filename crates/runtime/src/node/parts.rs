@@ -41,6 +41,7 @@ impl Node {
             Box::new(&*inner.backups),
             Box::new(&inner.projections),
             Box::new(&inner.tables),
+            Box::new(&inner.indexers),
             Box::new(DeclaredNames(commands)),
             Box::new(&inner.dependencies),
             Box::new(subscribers),

@@ -1,8 +1,9 @@
-//! Adds the findings of projections and tables to the node's health, and closes these views when the node stops.
+//! Adds the findings of all views to the node's health, and closes the views when the node stops.
 
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::part::{Part, Phase, Shutdown, Stopping};
+use crate::views::indexes::Indexers;
 use crate::views::projections::Projections;
 use crate::views::tables::Tables;
 
@@ -27,6 +28,21 @@ impl Part for Tables {
     fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
         match phase {
             Phase::Close => Some(Box::pin(self.close(&shutdown.node.host))),
+            _ => None,
+        }
+    }
+}
+
+impl Part for Indexers {
+    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
+        for indexer in &self.0 {
+            indexer.add_findings(found);
+        }
+    }
+
+    fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
+        match phase {
+            Phase::Close => Some(Box::pin(self.close(&*shutdown.node.host))),
             _ => None,
         }
     }

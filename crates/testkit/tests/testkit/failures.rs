@@ -23,8 +23,7 @@ fn past() -> Given {
 
 /// Cancels an order after those of [`past`].
 fn cancel(number: u128) -> Then<Order, OrderError> {
-    let orders = Orders { book: past().view() };
-    past().when(&orders, crate::orders::cancel(number))
+    past().when(&OrderCommands, crate::orders::cancel(number))
 }
 
 #[test]

@@ -5,17 +5,9 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Condition, FaultCode, Offset, StreamName};
-use catga_testkit::{Given, events, given, time};
+use catga_testkit::{events, given, time};
 
 use crate::orders::*;
-
-fn orders(past: &Given) -> Orders {
-    Orders { book: past.view() }
-}
-
-fn get_orders(customer: &str) -> GetCustomerOrders {
-    GetCustomerOrders { customer_id: customer.into() }
-}
 
 #[test]
 fn an_aggregate_folds_only_its_own_stream() {
@@ -35,18 +27,21 @@ fn an_aggregate_folds_only_its_own_stream() {
 
 #[test]
 fn a_projection_folds_events_of_all_streams() {
-    let past = given().events(events![created(1, "ann"), cancelled(1, "twice"), created(2, "ann")]);
-    let of_ann = |book: &OrderBook| book.of_customer("ann", None, None).expect("two orders");
+    let past = given()
+        .events([created(1, "ann"), created(2, "ann"), created(3, "ann")])
+        .event(cancelled(2, "twice"));
+    let of_ann = |book: &OrderBook| book.open_orders("ann");
     let found = of_ann(&past.projection::<OrderBook>());
-    assert_eq!(found.orders.len(), 2);
+    assert_eq!(found, [order_id(1), order_id(3)]);
     assert_eq!(past.view::<OrderBook>().read(of_ann).as_ref(), Ok(&found));
-    past.when(&orders(&past), get_orders("ann")).then_reply(found).then_nothing();
+    let queries = BookQueries { book: past.view() };
+    past.when(&queries, GetOpenOrders { customer: "ann".into() }).then_reply(found).then_nothing();
 }
 
 #[test]
 fn a_command_reads_earlier_events_and_records_new_ones() {
     let past = given().event(created(7, "ann"));
-    let then = past.when(&orders(&past), cancel(7));
+    let then = past.when(&OrderCommands, cancel(7));
     let conditions = [Condition::StreamAt { stream: stream(7), version: 1 }];
     let reply = then
         .then_events([cancelled(7, "twice")])
@@ -64,12 +59,12 @@ fn stream(number: u128) -> StreamName {
 #[test]
 fn a_rejection_records_no_events_but_has_conditions() {
     let past = given().events(events![created(7, "ann"), cancelled(7, "first")]);
-    past.when(&orders(&past), cancel(7))
+    past.when(&OrderCommands, cancel(7))
         .then_rejected(OrderError::AlreadyCancelled(order_id(7)))
         .then_rejected_as("order.cancelled")
         .then_nothing()
         .then_conditions([Condition::StreamAt { stream: stream(7), version: 2 }]);
-    past.when(&orders(&past), cancel(8))
+    past.when(&OrderCommands, cancel(8))
         .then_rejected(OrderError::NotFound(order_id(8)))
         .then_conflicts_with([created(8, "eve")]);
 }
@@ -97,31 +92,30 @@ fn the_test_determines_ids_and_the_time() {
     let past = given().at(time("2026-11-21T09:30:00Z"));
     let id = past.new_id(0);
     let order = past
-        .when(&orders(&past), create("ann"))
+        .when(&OrderCommands, create("ann"))
         .then_events([OrderCreated { order_id: id, ..created(0, "ann") }])
         .into_reply();
     assert_eq!((order.order_id, order.created_at), (id, time("2026-11-21T09:30:00Z")));
-    let again = past.when(&orders(&past), create("ann"));
+    let again = past.when(&OrderCommands, create("ann"));
     assert_eq!(again.event::<OrderCreated>().order_id, id, "every attempt sees the same id");
 }
 
 #[test]
 fn a_later_command_sees_the_events_of_an_earlier_one() {
     let start = given();
-    let story = start.when(&orders(&start), create("ann"));
+    let story = start.when(&OrderCommands, create("ann"));
     let id = story.event::<OrderCreated>().order_id;
     let past = story.and();
     let cancel = || CancelOrder { order_id: id, ..cancel(0) };
-    let past = past.when(&orders(&past), cancel()).and();
-    past.when(&orders(&past), cancel()).then_rejected(OrderError::AlreadyCancelled(id));
+    let past = past.when(&OrderCommands, cancel()).and();
+    past.when(&OrderCommands, cancel()).then_rejected(OrderError::AlreadyCancelled(id));
     assert_ne!(past.new_id::<OrderId>(0), id, "the next command has ids of its own");
 }
 
 #[test]
 fn a_call_that_a_node_would_reject_is_a_fault() {
     let past = given().event(created(7, "ann"));
-    let service = orders(&past);
-    past.when(&service, create("")).then_fault(FaultCode::InvalidMessage).then_nothing();
+    past.when(&OrderCommands, create("")).then_fault(FaultCode::InvalidMessage).then_nothing();
     let import = |number| {
         past.when_calling(async move |tx| {
             tx.create(created(number, "imported"))?;
@@ -203,7 +197,7 @@ fn the_order_of_a_map_does_not_matter() {
 #[tokio::test]
 async fn a_command_can_be_awaited_in_an_asynchronous_test() {
     let past = given().event(created(7, "ann"));
-    past.when_async(&orders(&past), cancel(7)).await.then_events([cancelled(7, "twice")]);
+    past.when_async(&OrderCommands, cancel(7)).await.then_events([cancelled(7, "twice")]);
     let doubled = past.when_calling_async(async |_tx| Answer::<u8>::Ok(2)).await;
     doubled.then_reply(2);
 }

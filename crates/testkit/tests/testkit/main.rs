@@ -8,4 +8,5 @@ mod orders;
 mod sagas;
 mod shards;
 mod shop;
+mod states;
 mod virtual_host;

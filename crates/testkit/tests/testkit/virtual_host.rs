@@ -14,13 +14,17 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 async fn start(host: &Arc<VirtualHost>) -> Node {
-    let builder = Catga::builder().host(host.clone());
-    builder.service(|n| Orders { book: n.projection() }).start().await.expect("starts")
+    let builder = Catga::builder().host(host.clone()).service(|_| OrderCommands);
+    builder
+        .service(|wiring| BookQueries { book: wiring.projection() })
+        .start()
+        .await
+        .expect("starts")
 }
 
 async fn count(node: &Node, customer: &str) -> usize {
-    let get = GetCustomerOrders { customer_id: customer.into() };
-    node.ask(get).after(node.position()).await.map_or(0, |found| found.orders.len())
+    let get = GetOpenOrders { customer: customer.into() };
+    node.ask(get).after(node.position()).await.expect("an answer").len()
 }
 
 /// Runs a node for a while, and returns everything that can be observed.

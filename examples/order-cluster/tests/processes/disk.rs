@@ -3,14 +3,12 @@
 mod cluster;
 mod frames;
 mod mount;
-mod read_only_root;
 mod rig;
 
 use std::fs;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use catga_cli::client::Call;
 use catga_fleet::Server;
 use catga_servers::{BTRFS, E2FSPROGS, Program, require_root};
 
@@ -154,6 +152,7 @@ async fn a_node_with_a_full_disk_rejects_orders_until_there_is_space() {
     assert_eq!(problem["code"], "storage-full", "{problem}");
     assert_eq!(problem["outcome"], "not-executed", "{problem}");
     rig.expect_all_orders().await;
+    rig.expect_list().await;
     let again = rig.try_order().await.expect("an answer");
     assert_eq!(again.status, 507, "{again:?}");
 
@@ -163,30 +162,23 @@ async fn a_node_with_a_full_disk_rejects_orders_until_there_is_space() {
     rig.server.kill().expect("the node is killed");
     rig.restart().await;
     rig.expect_all_orders().await;
-    let answer = rig.client.send(&Call::get("/orders/customer/ann")).await.expect("an answer");
-    let found: serde_json::Value = answer.json().expect("orders");
-    assert_eq!(found["orders"].as_array().map(Vec::len), Some(rig.orders.len()));
+    rig.expect_list().await;
 }
 
-/// btrfs never overwrites in place. SQLite cannot open the table `orders` there while the disk is full, so a node that
-/// restarts meanwhile serves only when there is space.
+/// btrfs never overwrites in place.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_of_btrfs_rejects_orders_and_stays_readable() {
-    Box::pin(check_full_disk_without_preallocation("btrfs", BTRFS, 0)).await;
+    Box::pin(check_full_disk_without_preallocation("btrfs", BTRFS)).await;
 }
 
 /// ext2 cannot preallocate.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_of_ext2_rejects_orders_and_stays_readable() {
-    Box::pin(check_full_disk_without_preallocation("ext2", E2FSPROGS, 3)).await;
+    Box::pin(check_full_disk_without_preallocation("ext2", E2FSPROGS)).await;
 }
 
 /// On a file system of this `kind`, the node can use only the space that its log has written in advance.
-async fn check_full_disk_without_preallocation(
-    kind: &str,
-    tools: Program,
-    restarts_while_full: u32,
-) {
+async fn check_full_disk_without_preallocation(kind: &str, tools: Program) {
     require_root().expect("root");
     let tools = tools.directory().expect("the tools of the file system");
     let dir = tempfile::tempdir().expect("a directory");
@@ -200,7 +192,7 @@ async fn check_full_disk_without_preallocation(
     for number in 0..2 {
         fill(&small.join(format!("filler{number}")));
     }
-    for round in 0..=restarts_while_full {
+    for round in 0..4 {
         if round > 0 {
             rig.server.kill().expect("the node is killed");
             rig.restart().await;
@@ -210,37 +202,17 @@ async fn check_full_disk_without_preallocation(
             assert!([201, 507].contains(&answer.status.as_u16()), "{kind}: {answer:?}");
         }
         rig.expect_all_orders().await;
+        rig.expect_list().await;
     }
     for number in 0..2 {
         fs::remove_file(small.join(format!("filler{number}"))).expect("removed");
     }
-    wait_until_accepted(&mut rig).await;
-    restart_before_there_is_space(&mut rig, kind, &small.join("filler")).await;
     wait_until_accepted(&mut rig).await;
     rig.server.kill().expect("the node is killed");
     rig.restart().await;
     rig.expect_all_orders().await;
     rig.server.kill().expect("the node is killed");
     drop(mounted);
-}
-
-/// A node that waits for its table at its start needs no further restart. On btrfs the process may get SIGBUS instead,
-/// when SQLite writes to the mapped file `-shm`.
-async fn restart_before_there_is_space(rig: &mut Rig, kind: &str, filler: &std::path::Path) {
-    fill(filler);
-    rig.server.spawn().expect("the node starts");
-    let mut has_exited = false;
-    let has_tried = || {
-        has_exited = rig.server.check_running().is_err();
-        let log = rig.server.log_since_start();
-        has_exited || log.contains("table `orders` cannot continue") || log.contains("started")
-    };
-    catga_testkit::Wait::secs(60).until("the node has tried to open its table", has_tried).await;
-    fs::remove_file(filler).expect("removed");
-    if has_exited || rig.server.wait_until_ready().await.is_err() {
-        assert_eq!(kind, "btrfs", "{}", rig.server.full_log());
-        rig.restart().await;
-    }
 }
 
 /// Writes into a file until the disk is full.

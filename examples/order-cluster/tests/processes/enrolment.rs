@@ -9,7 +9,7 @@ use catga::enrolment::{Base64, JoinRequest, JoinToken};
 use catga_cli::certificates::{CA, CA_KEY};
 use catga_cli::client::{Call, Client};
 use catga_fleet::{Server, ServerOptions, Servers, Status, free_port};
-use order_cluster::CLUSTER;
+use order_cluster::service::CLUSTER;
 
 use crate::operator::{order, run, run_at, wait_until};
 use crate::program::PROGRAM;

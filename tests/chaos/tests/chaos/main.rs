@@ -2,6 +2,7 @@
 
 mod disks;
 mod networks;
+mod read_only_root;
 
 // Private modules of the library. Their tests need root, so they cannot be unit tests.
 #[path = "../../src/command.rs"]

@@ -66,6 +66,7 @@ fn golden() -> Vec<PathBuf> {
         fs::read_dir(golden).expect("they are there").map(|it| it.expect("one").path()).collect();
     // The tests of their subjects open these.
     let others = [
+        "aggregate-indexes",
         "backups",
         "backups-with-views",
         "bridges",

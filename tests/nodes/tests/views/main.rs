@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod incomplete_guards;
+mod indexes;
 mod large_views;
 mod outside_writes;
 mod projections;

@@ -4,7 +4,6 @@ use catga::prelude::*;
 use catga::{ENGINE_VERSION, FaultCode, ReadLevel};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
-use order_cluster::messages::GetCustomerOrders;
 
 use super::builds::Builds;
 use super::endpoint::MachineEndpoint;
@@ -16,7 +15,7 @@ use crate::invariants::{
     Evaluations, SERVE_WAIT, check_durable, check_no_duplicates, check_records, check_resources,
     eventually, members_agree,
 };
-use crate::{Invariant, Violation};
+use crate::{Invariant, Violation, order_service};
 
 /// Checks after the end of all faults.
 impl ClusterSimulation {
@@ -48,13 +47,12 @@ impl ClusterSimulation {
             for client in &self.clients {
                 let name = client.lock().await.name().to_owned();
                 let acknowledged = self.oracle.known.lock().acknowledged(&name);
-                let query = GetCustomerOrders { customer_id: name.clone() };
-                let ask =
-                    async move |node: Node| node.ask(query).level(ReadLevel::Linearizable).await;
-                let shown = match endpoint.call(ask).await {
-                    Some(Ok(shown)) => shown.orders,
-                    Some(Err(Failure::Domain(_))) => Vec::new(),
-                    Some(Err(Failure::Fault(fault))) => {
+                let ask = async move |node: Node| {
+                    order_service::lists(&node, &name, ReadLevel::Linearizable).await
+                };
+                let lists = match endpoint.call(ask).await {
+                    Some(Ok(lists)) => lists,
+                    Some(Err(fault)) => {
                         let what = format!("{} does not answer: {fault}", machine.name());
                         return Err(Invariant::Liveness.broken(what));
                     }
@@ -64,8 +62,10 @@ impl ClusterSimulation {
                     }
                 };
                 let known = &mut self.oracle.known.lock();
-                check_no_duplicates(known, &shown)?;
-                check_durable(known, &acknowledged, &shown)?;
+                for shown in lists {
+                    check_no_duplicates(known, &shown)?;
+                    check_durable(known, &acknowledged, &shown)?;
+                }
             }
             self.faulty_client.lock().await.check_state(&endpoint, &*self.host).await?;
         }

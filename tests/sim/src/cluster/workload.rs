@@ -8,6 +8,7 @@ mod deployment;
 mod disturbance;
 mod file_faults;
 mod inspection;
+mod listings;
 mod load;
 mod view_excuses;
 

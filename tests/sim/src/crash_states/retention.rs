@@ -1,42 +1,45 @@
 //! The crash states of a node that forgets events. It compresses, compacts and merges its segments, and streams the
-//! checkpoints of a projection in several frames. These are then the only trace of the forgotten events.
+//! checkpoints of a projection in several frames. These are then the only trace of the forgotten events. It also
+//! saves the indexes of its accounts after each change.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga::prelude::*;
 use catga::{DataDir, Limits, Timestamp};
-use catga_core::NodeName;
 use catga_host::Host;
-use catga_journal::observed::{self, Observer, Probe, Threshold};
-use catga_journal::{Delivered, LogIndex};
+use catga_journal::observed::Probe;
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::Recording;
-use parking_lot::Mutex;
 
 use super::check_states;
+use super::probes::Probes;
+use crate::invariants::{ListCheck, OpenAccounts};
 use crate::oracle::Oracle;
 use crate::workload::accounts::{Change, ChangeAccount, Changed};
 use crate::workload::database::Database;
 use crate::workload::features::Feature;
+use crate::workload::lists::Listing;
 use crate::workload::program;
 use crate::workload::releases::{Release, Sums, SumsOfProjection};
 use crate::workload::world::World;
 use crate::{Coverage, Invariant, Violation};
 
 /// A recording ends once the node has reached all of these.
-const PROBES: [Probe; 6] = [
+const PROBES: [Probe; 7] = [
     Probe::CompressedSegment,
     Probe::DroppedWrite,
     Probe::MergedSegment,
     Probe::WroteStreamedState,
     Probe::ReadStreamedState,
     Probe::ReadSeveralFrames,
+    Probe::SavedIndexes,
 ];
 
 const ACCOUNTS_MAX: u64 = 40;
+
+/// Only one account is open at a time, and has at most this many entries in an index.
+const PAGE_LIMIT: u32 = 2;
 
 /// Longer than an ended account is kept.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -56,29 +59,34 @@ impl RetentionRecording {
     /// # Panics
     /// If the node does not reach one of the formats.
     pub fn record(seed: u64) -> Self {
-        let probes = Arc::new(Probes::default());
-        observed::observe(Some(probes.clone()));
-        let recorded = catga_testkit::run(seed, async |host| {
+        let probes = Probes::of_all_views();
+        let recorded = probes.observe(|| Self::record_until_reached(seed, &probes));
+        assert_eq!(probes.missing(&PROBES), [], "seed {seed} does not reach these");
+        recorded
+    }
+
+    fn record_until_reached(seed: u64, probes: &Probes) -> Self {
+        catga_testkit::run(seed, async |host| {
             host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
             let node = start(&host).await.expect("a new disk");
             host.disk().record();
             let mut acknowledged = Vec::new();
-            for account in (1..=ACCOUNTS_MAX).take_while(|_| !probes.missing().is_empty()) {
+            for account in (1..=ACCOUNTS_MAX).take_while(|_| !probes.missing(&PROBES).is_empty()) {
                 for change in [Change::Move(5), Change::Move(7), Change::Move(9), Change::Close] {
                     let token = acknowledged.len() as u64;
                     let command = ChangeAccount { account, token, change, person: None };
                     node.send(command.clone()).await.expect("nothing is wrong with the disk");
                     acknowledged.push((host.disk().recorded(), command));
+                    // No time passes here, so the indexes take the change only for a query.
+                    let [listing, _] = Listing::of_whole_indexes(PAGE_LIMIT);
+                    listing.ask(node.clone(), None).await.expect("it lists");
                 }
                 host.sleep(PAUSE).await;
             }
             node.shutdown().await;
             let recording = host.disk().recording().expect("it records");
             Self { recording, acknowledged, ended_at: host.wall() }
-        });
-        observed::observe(None);
-        assert_eq!(probes.missing(), [], "seed {seed} does not reach these");
-        recorded
+        })
     }
 
     /// Number of recorded disk operations.
@@ -91,11 +99,8 @@ impl RetentionRecording {
     /// # Errors
     /// The first violation, with the operation after which it occurs.
     pub fn check(&self, seed: u64, every: usize) -> Result<(usize, Coverage), Violation> {
-        observed::observe(Some(Arc::new(Probes::default())));
         let check = async |host: &Arc<VirtualHost>, after| self.check_state(host, after).await;
-        let checked = check_states(&self.recording, seed, every, check);
-        observed::observe(None);
-        checked
+        check_states(&self.recording, &Probes::of_all_views(), seed, every, check)
     }
 
     async fn check_state(&self, host: &Arc<VirtualHost>, after: usize) -> Result<(), Violation> {
@@ -118,9 +123,22 @@ impl RetentionRecording {
             let what = format!("{count} changes have left {} events", events.len());
             return Err(Invariant::Retention.broken(what));
         }
+        let accounts = [self.accounts_after(count)];
+        for listing in Listing::of_whole_indexes(PAGE_LIMIT) {
+            let answer = listing.ask(node.clone(), None).await.map_err(failed)?;
+            ListCheck::new(listing).check(&answer, &accounts)?;
+        }
         let mut findings = node.health().findings;
         findings.retain(|it| it.code.starts_with("view-") || it.code.starts_with("journal-"));
         findings.first().map_or(Ok(()), |it| Err(Invariant::Views.broken(it.message.clone())))
+    }
+
+    fn accounts_after(&self, count: usize) -> OpenAccounts {
+        let mut accounts = OpenAccounts::default();
+        for (_, command) in self.acknowledged.iter().take(count) {
+            accounts.change(command.account, command.token, command.change);
+        }
+        accounts
     }
 
     /// The projection after the first `count` changes.
@@ -134,7 +152,13 @@ impl RetentionRecording {
 }
 
 async fn start(host: &Arc<VirtualHost>) -> Result<Node, Violation> {
-    let features = [Feature::Accounts, Feature::Ending, Feature::Forgetting, Feature::Compaction];
+    let features = [
+        Feature::Accounts,
+        Feature::Ending,
+        Feature::Forgetting,
+        Feature::Compaction,
+        Feature::Indexes,
+    ];
     let oracle = Arc::new(Oracle::new(host.trace()));
     let world = Arc::new(World::new(features.into_iter().collect(), host, &oracle));
     let mut limits = Limits::default();
@@ -145,28 +169,4 @@ async fn start(host: &Arc<VirtualHost>) -> Result<Node, Violation> {
     let builder = program::add_to(builder, &world, 0, Release::First, &Database::new(&world, host));
     let started = builder.backend(data).start().await;
     started.map_err(|error| Invariant::Liveness.broken(format!("the node does not start: {error}")))
-}
-
-/// Makes each state large, and notes what the node has reached.
-#[derive(Default)]
-struct Probes(Mutex<BTreeSet<Probe>>);
-
-impl Probes {
-    fn missing(&self) -> Vec<Probe> {
-        PROBES.into_iter().filter(|probe| !self.0.lock().contains(probe)).collect()
-    }
-}
-
-impl Observer for Probes {
-    fn applied(&self, _: &NodeName, _: &Delivered, _: bool) {}
-
-    fn checkpoint(&self, _: &NodeName, _: LogIndex, _: &Bytes) {}
-
-    fn reached(&self, probe: Probe) {
-        self.0.lock().insert(probe);
-    }
-
-    fn threshold(&self, threshold: Threshold) -> Option<usize> {
-        Some(if threshold == Threshold::Frame { 16 } else { 1 })
-    }
 }

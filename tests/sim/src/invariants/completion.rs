@@ -10,6 +10,7 @@ use catga::status::Finding;
 
 use crate::workload::features::{Feature, Features};
 use crate::workload::leases::JAM;
+use crate::workload::lists::INDEXES;
 use crate::workload::releases::TABLE;
 use crate::workload::shop::messages::Refund;
 
@@ -44,7 +45,7 @@ pub(crate) struct Excuses {
     pub(crate) has_lost_downtime: bool,
     /// The operator has retried a dead letter of a table, whose rows are then stored after newer ones.
     pub(crate) has_retried_rows: bool,
-    /// The disk of the node has failed or been full, so a backup may have got no copy of a view.
+    /// The disk of the node has failed or been full, so a backup may have got no copy of a view, or new indexes may wait.
     pub(crate) has_disk_refused: bool,
 }
 
@@ -60,7 +61,15 @@ impl Excuses {
 pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<String> {
     let has = |feature| excuses.features.has(feature);
     let is_explained = |finding: &Finding| match finding.code {
+        // Indexes need no forgotten event.
+        "view-incomplete" if finding.parameters.values().any(|name| name == INDEXES) => false,
         "view-incomplete" => has(Feature::Ending) && excuses.may_lack_views,
+        // A node that has found its disk too full for new indexes looks again only after a minute.
+        "view-refolding" => {
+            excuses.has_disk_refused && finding.message.ends_with("MiB of free disk space")
+        }
+        // Half of the accounts are begun without a tenant.
+        "stream-shared" => has(Feature::Indexes) && finding.message.contains("without a tenant"),
         "subscriber-missed-events" => excuses.may_miss_events(),
         "view-unproven" => {
             excuses.has_retried_rows

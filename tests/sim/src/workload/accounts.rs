@@ -1,5 +1,5 @@
-//! Accounts: the streams that end, begin again, are forgotten and have snapshots and personal data. Their events go to
-//! all views, subscribers and outboxes.
+//! Accounts: the streams that end, begin again, are forgotten and have snapshots, indexes and personal data. Their
+//! events go to all views, subscribers and outboxes.
 
 use std::sync::Arc;
 
@@ -79,6 +79,7 @@ pub(crate) struct Earned {
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Account {
+    pub(crate) number: u64,
     pub(crate) cents: i64,
     origin: Origin,
 }
@@ -109,6 +110,7 @@ impl PartialEq for Origin {
 #[aggregate(name = "account", ended = "1s", snapshots)]
 impl Account {
     fn changed(&mut self, event: &Changed) {
+        self.number = event.account;
         match event.change {
             Change::Carry => self.cents = event.before,
             _ => self.cents += event.moved_cents(),
@@ -118,6 +120,22 @@ impl Account {
     fn earned(&mut self, _event: &Earned) {
         self.cents += 1;
     }
+
+    /// About every other change adds the account to this index, or removes it.
+    #[index]
+    pub(crate) fn odd_cents(&self) -> Option<i64> {
+        (self.cents % 2 == 1).then_some(self.cents)
+    }
+
+    /// Has several values, of which a change may keep some, and which may repeat: 101 cents have the entries 0 and 1.
+    #[index]
+    pub(crate) fn digits(&self) -> Vec<i64> {
+        digits_of(self.cents)
+    }
+}
+
+pub(crate) fn digits_of(cents: i64) -> Vec<i64> {
+    cents.to_string().chars().filter_map(|digit| digit.to_digit(10)).map(i64::from).collect()
 }
 
 pub(crate) fn name_of(person: u64) -> String {

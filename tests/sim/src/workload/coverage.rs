@@ -96,6 +96,12 @@ cases! {
     PausedMove: "moves during a pause", Some(Concurrency);
     ConcurrentDelivery: "concurrent deliveries", Some(Concurrency);
     SendAtItsLimit: "sends at their limit", Some(Concurrency);
+    ListedAccount: "listed accounts", Some(Indexes);
+    ContinuedList: "pages after a cursor", Some(Indexes);
+    ListDuringFaults: "lists during the faults", Some(Indexes);
+    SavedIndexes: "saved indexes", Some(Indexes);
+    ResumedIndexes: "resumed indexes", Some(Indexes);
+    DamagedIndexes: "flipped bits in indexes", Some(Indexes);
     FileFault: "faults of files", None;
     OutlivedFileFault: "outlived faults of files", None;
     LostTail: "lost tails", None;
@@ -113,6 +119,8 @@ impl From<Probe> for Case {
             Probe::ReadSeveralFrames => Self::ReadSeveralFrames,
             Probe::RestoredView => Self::RestoredView,
             Probe::FetchedView => Self::FetchedView,
+            Probe::SavedIndexes => Self::SavedIndexes,
+            Probe::ResumedIndexes => Self::ResumedIndexes,
         }
     }
 }

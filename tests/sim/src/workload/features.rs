@@ -34,10 +34,12 @@ pub enum Feature {
     Passes,
     /// Subscribers of several event types and streams, and sends with a limit.
     Concurrency,
+    /// The indexes of accounts, and lists by them.
+    Indexes,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Accounts,
         Self::Guards,
         Self::Subscribers,
@@ -59,6 +61,7 @@ impl Feature {
         Self::Appends,
         Self::Passes,
         Self::Concurrency,
+        Self::Indexes,
     ];
 }
 

@@ -10,6 +10,7 @@ use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::database::Database;
 use super::features::Feature;
 use super::leases::{Printer, add_singletons};
+use super::lists::Lists;
 use super::names::{HASHES, NAMES, Names, Register};
 use super::parcels::Parcels;
 use super::releases::{Release, first, second};
@@ -53,6 +54,9 @@ pub(crate) fn add_to(
         let is_hashed = world.has(Feature::Erasure);
         builder = builder.index(NAMES).index(HASHES);
         builder = builder.service(move |wiring| Names { register: wiring.client(), is_hashed });
+    }
+    if world.has(Feature::Indexes) {
+        builder = builder.service(|wiring| Lists { accounts: wiring.states() });
     }
     if world.has(Feature::Subscribers) {
         let (cache, world) = (Cache { world: Arc::clone(world), machine }, Arc::clone(world));

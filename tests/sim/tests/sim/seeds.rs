@@ -72,7 +72,8 @@ fn the_workload_agrees_with_its_model_on_each_log() {
 #[test]
 fn runs_of_the_workload_are_deterministic() {
     for log in Log::ALL.into_iter().rev().take(by_tier(1, 5)) {
-        repeat(Nodes::Workload(Some(log)), [7]);
+        // This seed has indexes, and no personal data, whose keys differ between runs.
+        repeat(Nodes::Workload(Some(log)), [8]);
     }
 }
 

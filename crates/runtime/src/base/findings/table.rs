@@ -26,7 +26,9 @@ findings! {
         JournalUnavailable = "journal-unavailable" (), Cause, "{node} cannot record commands";
         /// It has not applied what the cluster has committed 10 s ago, or it
         /// [cannot write a table](../reference/view-rules.md#a-table-that-cannot-be-written) that a peer can write.
-        NodeBehind = "node-behind" (), Cause, "{node} cannot keep up with the cluster";
+        /// Or it [builds](../reference/index-rules.md#builds) the indexes of an aggregate, or
+        /// [cannot write](../reference/index-rules.md#a-full-disk) them.
+        NodeBehind = "node-behind" (), Cause, "{node} has not caught up";
         /// Another process has taken its name.
         NodeSuperseded = "node-superseded" (), Process, "Another process has taken the name of {node}";
         /// It [cannot read](upgrade.md#events-that-change) events that the cluster records.
@@ -42,7 +44,8 @@ findings! {
         JournalDegraded = "journal-degraded" (), Cause, "The journal needs care on {node}";
         /// A member of a Raft cluster has been unreachable for a minute. Nodes with operator routes report it.
         MemberUnreachable = "member-unreachable" (pub member), Cause, "{node} cannot reach {member}";
-        /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail).
+        /// A fold of the projection [has failed](../reference/view-rules.md#projections-that-fail), or the indexes of
+        /// an aggregate [have stopped](../reference/index-rules.md#streams-that-fail).
         ProjectionStopped = "projection-stopped" (pub projection), Cause,
             "The projection {projection} has stopped on {node}";
         /// Callers [get server errors](dashboard.md#routes-that-fail). `catga performance slow` has the last one.
@@ -170,9 +173,11 @@ findings! {
         /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
         /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
         TracesOff = "traces-off" (), Process, "Traces are off on {node}";
-        /// The view [lacks events](../reference/view-rules.md#where-a-view-came-from).
+        /// The view [lacks events](../reference/view-rules.md#where-a-view-came-from), or the indexes of an aggregate
+        /// have [streams that fail](../reference/index-rules.md#streams-that-fail).
         ViewIncomplete = "view-incomplete" (projection, table), Cause, "A view lacks events on {node}";
-        /// [Background work](#background-work) keeps failing.
+        /// [Background work](#background-work) keeps failing, such as the
+        /// [saves of indexes](../reference/index-rules.md#a-full-disk).
         WorkFailing = "work-failing" (pub kind, pub name), Cause, "The {kind} {name} keeps failing on {node}";
         /// This follower has had a schedule, a subscriber or a bridge for 2 minutes, and the leader has not started it.
         /// Complete the release.
@@ -190,7 +195,8 @@ findings! {
         /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`. The finding ends when it takes a batch.
         SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
         /// Wait: the node [folds all events again](../reference/view-rules.md#a-new-executable), and serves the
-        /// checkpoint meanwhile.
+        /// checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. If the finding
+        /// asks for disk space, free that space.
         ViewRefolding = "view-refolding" (pub projection), Cause,
             "The projection {projection} is folded again on {node}";
     }
@@ -291,11 +297,13 @@ findings! {
         /// Two tenants or two commands use one [name of a send](../reference/schedule-rules.md#names-of-sends), or a
         /// name is written both as a tuple and as a text.
         SendNameShared = "send-name-shared" (command), Day, "Two sends share a name";
-        /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`.
+        /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`, or
+        /// has [read `States`](../guide/reading.md#deciding-by-a-list) without `tx.require`.
         StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without a guard";
         /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
         StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
-        /// A tenant has used a [stream that another began](../reference/authentication.md#streams-of-tenants).
+        /// A tenant has used a [stream that another began](../reference/authentication.md#streams-of-tenants), or
+        /// an indexed stream [belongs to no tenant](../reference/index-rules.md#tenants).
         StreamShared = "stream-shared" (category), Day, "Two tenants share a stream";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
         /// rebuild would repeat that.

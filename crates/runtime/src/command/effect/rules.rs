@@ -40,6 +40,8 @@ pub(super) fn cover_views(run: &HandlerRun<'_>, staged: &mut Staged) -> Result<b
     let requires_tag = run.views.finish(run.guard, run.read, &mut staged.conditions)?;
     if requires_tag {
         run.views.check_tags(&run.commands.node, run.decider, run.read, staged);
+    } else if run.read.0 != 0 {
+        run.views.check_states_guarded(&run.commands.node, run.decider, run.read, staged);
     }
     Ok(requires_tag)
 }

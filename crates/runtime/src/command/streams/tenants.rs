@@ -154,12 +154,18 @@ impl StreamTenants {
         Ok(())
     }
 
+    /// True if a tenant may not read the streams of `category` that another tenant began. The category is spelt as in the
+    /// names of streams.
+    pub(crate) fn separates(&self, category: &str) -> bool {
+        self.rules.get().is_some_and(|rules| rules.are_separate && !rules.shared.contains(category))
+    }
+
     fn are_separate(&self) -> bool {
         self.rules.get().is_some_and(|rules| rules.are_separate)
     }
 
     /// Finds the owner of `stream`; `None` if this node has no event of the stream.
-    async fn owner(&self, stream: &StreamName) -> Result<Option<Owner>, Fault> {
+    pub(crate) async fn owner(&self, stream: &StreamName) -> Result<Option<Owner>, Fault> {
         if let Some(owner) = self.owners.get(stream) {
             return Ok(Some(owner));
         }

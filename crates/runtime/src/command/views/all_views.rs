@@ -26,6 +26,8 @@ pub(super) struct AllViews {
     pub(super) numbered: Vec<Arc<Watermark>>,
     pub(super) tables: Vec<TableGaps>,
     pub(super) has_deferred_table: bool,
+    /// The view that stands for the `States` of each aggregate, with the name of the aggregate.
+    pub(super) states: Vec<(ViewSet, &'static str)>,
     pub(super) completeness: Vec<Completeness>,
     /// The tags of each view, and those of each declared aggregate.
     pub(super) tags: Vec<TagSource>,

@@ -41,7 +41,7 @@ pub(crate) struct Guard {
 }
 
 impl GuardedViews {
-    /// True if any service of the node reads a deferred table: a table that commands do not wait for.
+    /// True if any service of the node reads a deferred table or `States`: views that commands do not wait for.
     pub(crate) fn has_deferred_table(&self) -> bool {
         self.all.get().is_some_and(|all| all.has_deferred_table)
     }

@@ -68,6 +68,13 @@ impl ViewReach {
         self.added.has_deferred_table = true;
     }
 
+    /// Notes that `view` stands for the `States` of the aggregate `category`. As with a deferred table, commands do not
+    /// wait for that view.
+    pub(crate) fn add_states(&mut self, view: ViewSet, category: &'static str) {
+        self.added.states.push((view, category));
+        self.add_deferred_table();
+    }
+
     /// Notes how to tell that `view` is incomplete: `lacks` is set once the view is known to lack events that the
     /// journal has forgotten.
     pub(crate) fn add_completeness(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {

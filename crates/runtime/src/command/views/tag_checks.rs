@@ -65,6 +65,31 @@ impl GuardedViews {
         }
     }
 
+    /// Checks a transaction that requires no tag. Warns if its handler has `read` the `States` of an aggregate. For
+    /// example, two commands could both count two open orders, and both place the third.
+    pub(crate) fn check_states_guarded(
+        &self,
+        node: &NodeContext,
+        decider: Decider,
+        read: ViewSet,
+        staged: &Staged,
+    ) {
+        let Some(all) = self.all.get() else { return };
+        let Some((_, category)) = all.states.iter().find(|(view, _)| overlaps(*view, read)) else {
+            return;
+        };
+        if records_nothing(staged) {
+            return;
+        }
+        let handler = decider.name;
+        let message = format!(
+            "`{handler}` has read the `States` of `{category}`, which adds no condition, so two commands can decide \
+             from one state; use `tx.load` for one aggregate and `tx.require(tag)` for a list, or read by \
+             `.unguarded()` if the decision needs no guard"
+        );
+        node.findings.warn(FindingCode::StateUnguarded.finding(message).with("category", category));
+    }
+
     /// Warns if a handler has required a tag, but the event with that tag is recorded only later, by a `job` that the
     /// handler caused and that does not require the tag.
     ///

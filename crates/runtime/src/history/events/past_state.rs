@@ -13,6 +13,7 @@ use catga_core::{
     Position, RecordedEvent, StreamName, Timestamp, panic_message,
 };
 use catga_host::BoxFuture;
+use catga_journal::Journal;
 
 use crate::FindingCode;
 use crate::base::context::check_incarnation;
@@ -163,7 +164,8 @@ impl StreamHistory {
     ) -> BoxFuture<'a, Result<PastState<()>, StateError>> {
         Box::pin(async move {
             let last_version = self.check_read(at).await?;
-            self.fold_upto(at, last_version, fold).await
+            let journal = &*self.node.commands().node.journal;
+            fold_upto(journal, &self.stream, at, last_version, fold).await
         })
     }
 
@@ -206,68 +208,6 @@ impl StreamHistory {
         Ok(last)
     }
 
-    /// Folds the stream from its beginning, until the point `at` or until a page has reached `last_version`. That
-    /// second limit ends the read even if the stream keeps growing.
-    async fn fold_upto<'a>(
-        &self,
-        at: At,
-        last_version: u64,
-        fold: &'a mut Fold<'a>,
-    ) -> Result<PastState<()>, StateError> {
-        let stream = &self.stream;
-        let journal = &*self.node.commands().node.journal;
-        let mut folded: Option<PastState<()>> = None;
-        let mut after = Offset::ZERO;
-        'pages: while folded.as_ref().is_none_or(|folded| folded.version < last_version) {
-            let page = journal.stream_page(stream, after, PAGE).await?;
-            for event in &page.events {
-                let meta = &event.meta;
-                let is_included = at.includes(meta);
-
-                // A gap in the versions means that events are forgotten, which is an error. The exception is a gap
-                // right before a `BeginAgain` event at or before the requested point: that event carries the whole
-                // state, so the forgotten ones are not needed.
-                let expected_version = folded.as_ref().map_or(0, |folded| folded.version) + 1;
-                let begins_again = is_included && event.boundary() == Some(Boundary::BeginAgain);
-                if meta.version > expected_version && !begins_again {
-                    return Err(StateError::Forgotten {
-                        stream: stream.clone(),
-                        kept: meta.version,
-                    });
-                }
-
-                if !is_included {
-                    if folded.is_none() {
-                        return Err(StateError::BeforeFirst {
-                            stream: stream.clone(),
-                            position: meta.position,
-                            at: meta.at,
-                        });
-                    }
-                    // The previous event was the last one before the requested point.
-                    break 'pages;
-                }
-
-                fold_one(fold, event)?;
-                folded = Some(PastState {
-                    state: (),
-                    version: meta.version,
-                    position: meta.position,
-                    at: meta.at,
-                });
-            }
-
-            // Fail if the page made no progress. The stream is known to have more events, so the loop would never end.
-            if page.upto <= after {
-                let message = format!("the history of stream `{stream}` has a gap after {after}");
-                return Err(Fault::new(FaultCode::Unreadable, message).into());
-            }
-            after = page.upto;
-            tokio::task::yield_now().await;
-        }
-        folded.ok_or_else(|| StateError::NoStream { stream: stream.clone() })
-    }
-
     /// Warns that code with a `Tx` has read the latest state, which adds no condition to its effect. A decision based
     /// on that state is therefore committed even if the stream has changed meanwhile.
     ///
@@ -285,6 +225,64 @@ impl StreamHistory {
     }
 }
 
+/// Folds `stream` from its beginning, until the point `at` or until a page has reached `last_version`. That
+/// second limit ends the read even if the stream keeps growing.
+pub(crate) async fn fold_upto<'a>(
+    journal: &dyn Journal,
+    stream: &StreamName,
+    at: At,
+    last_version: u64,
+    fold: &'a mut Fold<'a>,
+) -> Result<PastState<()>, StateError> {
+    let mut folded: Option<PastState<()>> = None;
+    let mut after = Offset::ZERO;
+    'pages: while folded.as_ref().is_none_or(|folded| folded.version < last_version) {
+        let page = journal.stream_page(stream, after, PAGE).await?;
+        for event in &page.events {
+            let meta = &event.meta;
+            let is_included = at.includes(meta);
+
+            // A gap in the versions means that events are forgotten, which is an error. The exception is a gap
+            // right before a `BeginAgain` event at or before the requested point: that event carries the whole
+            // state, so the forgotten ones are not needed.
+            let expected_version = folded.as_ref().map_or(0, |folded| folded.version) + 1;
+            let begins_again = is_included && event.boundary() == Some(Boundary::BeginAgain);
+            if meta.version > expected_version && !begins_again {
+                return Err(StateError::Forgotten { stream: stream.clone(), kept: meta.version });
+            }
+
+            if !is_included {
+                if folded.is_none() {
+                    return Err(StateError::BeforeFirst {
+                        stream: stream.clone(),
+                        position: meta.position,
+                        at: meta.at,
+                    });
+                }
+                // The previous event was the last one before the requested point.
+                break 'pages;
+            }
+
+            fold_one(fold, event)?;
+            folded = Some(PastState {
+                state: (),
+                version: meta.version,
+                position: meta.position,
+                at: meta.at,
+            });
+        }
+
+        // Fail if the page made no progress. The stream is known to have more events, so the loop would never end.
+        if page.upto <= after {
+            let message = format!("the history of stream `{stream}` has a gap after {after}");
+            return Err(Fault::new(FaultCode::Unreadable, message).into());
+        }
+        after = page.upto;
+        tokio::task::yield_now().await;
+    }
+    folded.ok_or_else(|| StateError::NoStream { stream: stream.clone() })
+}
+
 impl At {
     /// True if `event` is at or before this point.
     fn includes(self, event: &EventMeta) -> bool {
@@ -298,12 +296,12 @@ impl At {
 }
 
 /// True if the current code is a handler or a subscriber that has a `Tx`.
-fn caller_has_tx() -> bool {
+pub(crate) fn caller_has_tx() -> bool {
     CallSite::current() == CallSite::Transaction || DELIVERY_WITH_TX.try_with(|()| ()).is_ok()
 }
 
 /// Folds one event. A panic in the aggregate's method becomes a fault.
-fn fold_one(fold: &mut Fold<'_>, event: &RecordedEvent) -> Result<(), Fault> {
+pub(crate) fn fold_one(fold: &mut Fold<'_>, event: &RecordedEvent) -> Result<(), Fault> {
     match catch_unwind(AssertUnwindSafe(|| fold(event))) {
         Ok(folded) => folded.map_err(|error| Fault::new(FaultCode::Unreadable, error.to_string())),
         Err(panic) => {

@@ -22,8 +22,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// fails with the fault `denied`. Without this option, the call succeeds, and the node reports the finding
     /// `stream-shared`.
     ///
-    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call creates. Views
-    /// and tables are not separated.
+    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call creates. A
+    /// tenant's [lists](crate::List) have only its own streams. Projections and tables are not separated.
     #[must_use]
     pub fn separate_tenants(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.tenants.are_separate = true));

@@ -24,9 +24,11 @@ use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
 use crate::outside::Dependencies;
+use crate::views::indexes::{Indexer, Indexers};
 use crate::views::projections::Projector;
+use crate::views::states::DeclaredStates;
 use crate::views::tables::{DeferredReader, TableState};
-use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault};
+use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault, States};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
 /// services.
@@ -38,6 +40,12 @@ pub struct Wiring {
     /// One for each projection. A projector folds the events of the journal into the view.
     pub(crate) projectors: Vec<Projector>,
     pub(crate) tables: Vec<Arc<TableState>>,
+    /// One for each declared aggregate that has indexes.
+    pub(crate) indexers: Indexers,
+    /// Lets the indexers take turns with their second generations, so that the disk needs room for only one.
+    refold_turn: Arc<tokio::sync::Mutex<()>>,
+    /// The aggregates that have indexes, or whose [`States`] a service has.
+    pub(crate) states: Vec<DeclaredStates>,
     /// Stores the tables; `None` if the program has chosen no database.
     pub(crate) table_backend: Option<Arc<dyn TableBackend>>,
     /// The external systems that services call through an [`Outside`].
@@ -78,6 +86,9 @@ impl Default for Wiring {
             shared_views: TypeMap::default(),
             projectors: Vec::new(),
             tables: Vec::new(),
+            indexers: Indexers::default(),
+            refold_turn: Arc::default(),
+            states: Vec::new(),
             table_backend: None,
             dependencies: Dependencies::default(),
             schemas: EventSchemas::default(),
@@ -96,6 +107,38 @@ impl Default for Wiring {
 }
 
 impl Wiring {
+    /// Returns the [`States`] of the aggregate `A`, which reads single aggregates and lists them by their indexes. It also
+    /// [declares](Self::aggregate) the aggregate.
+    pub fn states<A: Aggregate>(&mut self) -> States<A> {
+        self.aggregate::<A>();
+        let declared = self.declare_states::<A>();
+        // Each service that has the states needs their view in its guard.
+        self.views.add_view(&declared.folded);
+        States::new(self.running.clone(), declared)
+    }
+
+    /// Returns what all [`States`] of `A` share. The first call creates it, with the indexer if `A` has indexes.
+    fn declare_states<A: Aggregate>(&mut self) -> DeclaredStates {
+        if let Some(declared) = DeclaredStates::find::<A>(&self.states) {
+            return declared.clone();
+        }
+
+        let mut declared = DeclaredStates::without_indexes::<A>();
+        declared.view = self.views.add_view(&declared.folded);
+        self.views.add_states(declared.view, A::CATEGORY);
+        self.views.add_tags(Some(declared.view), DeclaredTags::of(A::visit_events));
+        if let Some(indexing) = A::INDEXING {
+            if self.is_view_name_taken(indexing.name) {
+                self.faults.push(StartFault::TwoProjections { name: indexing.name });
+            }
+            let indexer = Arc::new(Indexer::new::<A>(indexing, self.refold_turn.clone()));
+            self.indexers.0.push(indexer.clone());
+            declared.indexer = Some(indexer);
+        }
+        self.states.push(declared.clone());
+        declared
+    }
+
     /// Returns a view of the projection `P`.
     ///
     /// A command of the service runs once the view holds everything that was committed before the command. The command
@@ -205,7 +248,9 @@ impl Wiring {
     ///
     /// A node does not record an event while a member with an older release cannot read that event. For this check,
     /// each node must know which events it reads. It finds those of its projections, tables and subscribers by itself,
-    /// but those of an aggregate only through this call.
+    /// but those of an aggregate only through this call or [`states`](Self::states).
+    ///
+    /// If the aggregate has methods with `#[index]`, the node keeps those indexes.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -226,6 +271,10 @@ impl Wiring {
         A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
         self.views.add_tags(None, DeclaredTags::of(A::visit_events));
         self.name_collisions.add_aggregate::<A>();
+        // The condition is constant, so that a program without indexes does not contain their code.
+        if const { A::INDEXING.is_some() } {
+            self.declare_states::<A>();
+        }
     }
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex); see [`Builder::index`](crate::Builder::index).
@@ -233,10 +282,11 @@ impl Wiring {
         self.indexes.push(index.into());
     }
 
-    /// True if a projection or a table already has this name.
+    /// True if a view already has this name.
     fn is_view_name_taken(&self, name: &str) -> bool {
         self.projectors.iter().any(|projector| projector.name() == name)
             || self.tables.iter().any(|table| table.definition.name == name)
+            || self.indexers.0.iter().any(|indexer| indexer.name() == name)
     }
 
     /// Returns a client of the contract `C`. It works once the node runs.

@@ -69,6 +69,8 @@ impl Assembly {
             commands,
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
+            indexers: self.wiring.indexers,
+            states: self.wiring.states,
             table_watch,
             dependencies: self.wiring.dependencies,
             program: Program {
@@ -146,7 +148,7 @@ impl Assembly {
         jobs
     }
 
-    /// Spawns the projections, the tables and the subscribers. Returns the `TableWatch`, which takes this node out of
+    /// Spawns the views and the subscribers. Returns the `TableWatch`, which takes this node out of
     /// service while it cannot write a table that a peer can write.
     fn spawn_readers(
         &mut self,
@@ -160,12 +162,15 @@ impl Assembly {
             tasks.push(projector.spawn(commands, wiring.projectors.len()));
         }
 
+        tasks.extend(wiring.indexers.0.iter().map(|indexer| indexer.clone().spawn(commands)));
+
         let gates = wiring.tables.iter().map(|table| table.gate.clone());
         commands.admission.throttle.set_gates(gates.collect());
         for projector in take(&mut self.table_projectors) {
             tasks.push(host.spawn_thread("table", Box::pin(projector.run(commands.clone()))));
         }
-        let table_watch = TableWatch::new(commands.clone(), wiring.tables.clone());
+        let table_watch =
+            TableWatch::new(commands.clone(), wiring.tables.clone(), wiring.indexers.clone());
         tasks.extend(table_watch.spawn());
 
         tasks.extend(self.subscriptions.start(commands, now));

@@ -38,6 +38,7 @@ impl Starting {
         node.0.projections.reach(node.position().offset).await;
         node.0.tables.reach(node.position().offset, &host).await;
         if is_current {
+            node.0.indexers.wait_for_short_builds(&*host).await;
             let task = unknown_events::search(node.0.commands.clone(), bookmarks).await;
             node.0.tasks.lock().extend(task);
         }

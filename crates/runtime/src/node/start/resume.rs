@@ -93,6 +93,7 @@ impl Starting {
             table.resume(&**journal).await.map_err(|fault| StartError::new(vec![fault]))?;
         }
         let Some(store) = self.parts.views.take() else { return Ok(None) };
+        self.assembly.wiring.indexers.store_in(&store.index_files());
         let projectors = &self.assembly.wiring.projectors;
         projections::resume(projectors, host, &store, journal).await.map_err(journal_fault)?;
 

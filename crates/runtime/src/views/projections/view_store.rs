@@ -264,6 +264,11 @@ impl ViewStore {
         self.0.within("snapshots", ".snapshot")
     }
 
+    /// The subdirectory for the indexes of aggregates, each of which has directories of its own there.
+    pub(crate) fn index_files(&self) -> NamedFiles {
+        self.0.within("indexes", "")
+    }
+
     /// The subdirectory for bookmarks. A bookmark records how far a search of the history has come.
     pub(crate) fn bookmark_files(&self) -> NamedFiles {
         self.0.within("bookmarks", ".bookmark")

@@ -4,6 +4,8 @@
 //! If the table fails on all nodes, as when they share a database that is down, no node stands down. Elections would
 //! not help, and a load balancer would also cut off the services that need no table.
 //!
+//! The indexes of an aggregate count as a table here, which fails while they are being built or cannot be written.
+//!
 //! A check runs every second. A peer can *replace* this node if it has folded more of the failing table.
 //!
 //! | state | what the next check finds | next state |
@@ -30,7 +32,8 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::forward::{ReleaseAnswer, TableProgress, TableReport, release_of};
-use crate::{MemberState, MembershipChange, PeerCalls};
+use crate::views::indexes::{Indexers, NodeIndexer};
+use crate::{MemberState, MembershipChange, PeerCalls, ProjectionStatus};
 
 const LOG_TARGET: &str = "catga_runtime::node::table_watch";
 
@@ -43,6 +46,7 @@ const TRANSFER_WAIT: Duration = Duration::from_secs(5);
 pub(crate) struct TableWatch {
     commands: Arc<Commands>,
     tables: Vec<Arc<TableState>>,
+    indexers: Indexers,
     state: Mutex<State>,
 }
 
@@ -77,7 +81,8 @@ struct Outage {
     /// The number of failed attempts. Zero if the table has stopped or its transaction hangs, so that no further
     /// attempt can be expected.
     failures: u32,
-    error: String,
+    /// Why the node stands down if a peer can replace it.
+    why: String,
 }
 
 /// A peer that can write a table that this node cannot.
@@ -91,8 +96,12 @@ struct Replacement {
 }
 
 impl TableWatch {
-    pub(crate) fn new(commands: Arc<Commands>, tables: Vec<Arc<TableState>>) -> Arc<Self> {
-        Arc::new(Self { commands, tables, state: Mutex::new(State::Serving) })
+    pub(crate) fn new(
+        commands: Arc<Commands>,
+        tables: Vec<Arc<TableState>>,
+        indexers: Indexers,
+    ) -> Arc<Self> {
+        Arc::new(Self { commands, tables, indexers, state: Mutex::new(State::Serving) })
     }
 
     /// Why the node stands down; `None` if it serves.
@@ -117,7 +126,8 @@ impl TableWatch {
         // A stopped table does not count as an outage here. Too many dead letters (failed effects) stop a table on all
         // nodes alike, and a peer must still learn that the other tables work on this node.
         let running = || self.tables.iter().filter(|table| table.stopped().is_none());
-        let has_outage = running().any(|table| Outage::of(table, node).is_some());
+        let has_outage = running().any(|table| Outage::of(table, node).is_some())
+            || self.indexers.behind(&*node.journal).is_some();
 
         // A node with a problem of its own reports no working table, so that no peer stands down in its favour.
         let mut working = Vec::new();
@@ -126,14 +136,18 @@ impl TableWatch {
                 name: table.definition.name.to_owned(),
                 folded: table.folded.get().0,
             }));
+            working.extend(self.running_indexes().map(|indexes| TableProgress {
+                name: indexes.name.to_owned(),
+                folded: indexes.position.offset.0,
+            }));
         }
         TableReport { working, stands_down }
     }
 
-    /// Starts the checks, if the node has tables and peers. The checks send requests to peers only while a table fails.
+    /// Starts the checks, if the node has peers, and tables or indexes. The checks send requests to peers only while a table fails.
     pub(crate) fn spawn(self: &Arc<Self>) -> Option<Task> {
         let node = &self.commands.node;
-        if self.tables.is_empty() || node.peers.is_none() {
+        if (self.tables.is_empty() && self.indexers.0.is_empty()) || node.peers.is_none() {
             return None;
         }
         Some(node.host.spawn("table-watch", Box::pin(self.clone().run())))
@@ -199,10 +213,22 @@ impl TableWatch {
     /// True if all tables have folded the journal up to `upto`.
     fn have_folded(&self, upto: Offset) -> bool {
         self.tables.iter().all(|table| table.folded.get() >= upto)
+            && self.running_indexes().all(|indexes| indexes.position.offset >= upto)
+    }
+
+    /// The status of the indexes of each aggregate, unless they have stopped.
+    fn running_indexes(&self) -> impl Iterator<Item = ProjectionStatus> {
+        let all = self.indexers.0.iter().map(|indexer| indexer.status(&self.commands.node));
+        all.filter(|status| status.quarantined.is_none())
     }
 
     fn outages(&self) -> Vec<Outage> {
-        self.tables.iter().filter_map(|table| Outage::of(table, &self.commands.node)).collect()
+        let node = &self.commands.node;
+        let of_tables = self.tables.iter().filter_map(|table| Outage::of(table, node));
+        let indexers = self.indexers.0.iter();
+        of_tables
+            .chain(indexers.filter_map(|indexer| Outage::of_indexes(&**indexer, node)))
+            .collect()
     }
 
     /// Asks all peers about their tables, and returns the peers that are ahead of this node in the table of `outage`.
@@ -244,24 +270,28 @@ impl State {
             Self::Serving => Self::Suspected { failures: outage.failures },
             // The table has made no attempt since the suspicion began, and its next attempt may succeed.
             Self::Suspected { failures } if failures == outage.failures && failures > 0 => self,
-            _ => {
-                let Outage { table, error, .. } = outage;
-                let why = format!(
-                    "the node cannot write table `{table}`, so its peers serve until it can: {error}"
-                );
-                Self::StandingDown { why }
-            }
+            _ => Self::StandingDown { why: outage.why.clone() },
         }
     }
 }
 
 impl Outage {
+    /// The outage of the indexes of one aggregate; `None` if their lists can be read.
+    fn of_indexes(indexer: &dyn NodeIndexer, node: &NodeContext) -> Option<Self> {
+        let why = indexer.behind(&*node.journal)?;
+        let folded = indexer.status(node).position.offset;
+        Some(Self { table: indexer.name(), folded, failures: 0, why })
+    }
+
     /// The outage of `table`; `None` if the table works.
     fn of(table: &TableState, node: &NodeContext) -> Option<Self> {
         let name = table.definition.name;
         let work = node.supervisor.work(WorkKind::Table, name);
-        let outage = |failures, error| {
-            Some(Self { table: name, folded: table.folded.get(), failures, error })
+        let outage = |failures, error: String| {
+            let why = format!(
+                "the node cannot write table `{name}`, so its peers serve until it can: {error}"
+            );
+            Some(Self { table: name, folded: table.folded.get(), failures, why })
         };
 
         if table.stopped().is_some() {

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use catga_cli::client::{Answer, Call, Client, RequestError};
 use catga_fleet::{Server, ServerError, ServerOptions};
-use order_cluster::messages::CreateOrder;
+use order_cluster::messages::{CreateOrder, CustomerOrders};
 use order_cluster::order::Order;
 use tempfile::TempDir;
 
@@ -71,6 +71,14 @@ impl Rig {
             let read = self.client.send(&call).await.expect("an answer");
             assert_eq!(read.json::<Order>().as_ref(), Some(order), "{}", read.status);
         }
+    }
+
+    /// Checks that the customer's list has exactly the acknowledged orders.
+    pub(crate) async fn expect_list(&mut self) {
+        let answer = self.client.send(&Call::get("/orders/customer/ann")).await.expect("an answer");
+        assert_eq!(answer.status, 200, "{answer:?}");
+        let listed = answer.json::<CustomerOrders>().expect("a page").orders;
+        assert!(listed == self.orders, "{} of {} are listed", listed.len(), self.orders.len());
     }
 
     /// Waits until the node is idle and all of its writes are synced, and kills it.

@@ -9,7 +9,6 @@ use catga::{Backend, Backups, Builder, Cluster, DataDir, Limits, Parts, StartFau
 use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Role;
-use order_cluster::service::Orders;
 use parking_lot::Mutex;
 
 use super::{DATA, Machine, Process, name};
@@ -18,7 +17,7 @@ use crate::cluster::NODES;
 use crate::single_node::faulty_service;
 use crate::tuning::Tuning;
 use crate::workload::program;
-use crate::{Log, Violation};
+use crate::{Log, Violation, order_service};
 
 impl Machine {
     /// Starts the process in the background, unless it is already running.
@@ -93,9 +92,8 @@ impl Machine {
     fn program(&self, mut limits: Limits) -> Builder {
         let builder = Catga::builder().name(self.name()).host(self.host.clone());
         let Some((deployment, database)) = self.workload.get() else {
-            return builder
+            return order_service::add(builder)
                 .limits(limits)
-                .service(|wiring| Orders { book: wiring.projection() })
                 .service(faulty_service(&self.observations, &self.name()))
                 .service(|wiring| BusyStream { guard: wiring.projection() });
         };

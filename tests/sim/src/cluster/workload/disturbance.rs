@@ -150,6 +150,9 @@ impl<'a> Disturbance<'a> {
         self.files.end_until(simulation.host.now());
         let machines = simulation.machines_in_use();
         let machine = &machines[self.rng.usize(..machines.len())];
+        if self.rng.f64() < self.files_chance / 4.0 {
+            self.files.damage_indexes(machine);
+        }
         if self.rng.f64() < self.files_chance && nemesis.is_undisturbed(machine.number) {
             self.files.begin(machine);
             if self.rng.u8(0..4) == 0 {

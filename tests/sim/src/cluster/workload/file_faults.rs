@@ -1,5 +1,7 @@
 //! Makes one call fail on some files of a machine, once or for seconds, while the rest of its disk works. The files stay
 //! intact, so nothing may be lost. A node that goes on is not restarted, so it must repeat what has failed.
+//!
+//! It also flips bits in the files of indexes, which a node must build again by itself.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,6 +26,9 @@ const CALLS: [Call; 16] = {
 
 /// `EIO`, `EACCES` and `EMFILE`.
 const ERRORS: [i32; 3] = [5, 13, 24];
+
+/// The directory of the indexes, within the data directory.
+const INDEX_DIR: &str = "views/indexes";
 
 /// Long enough for a node to stop after a failed call.
 const REACTION_TIME: Duration = Duration::from_millis(250);
@@ -60,6 +65,20 @@ impl<'a> FileFaults<'a> {
         disk.fail(fault.on(move |path| files.contains(path)));
         let until = self.run.simulation.host.now() + Duration::from_millis(rng.u64(100..2_500));
         self.active.entry(machine.number).or_insert((until, disk.counts().faults));
+    }
+
+    /// Flips a bit in a manifest or a table of the indexes, if the machine has one.
+    pub(super) fn damage_indexes(&mut self, machine: &Machine) {
+        let disk = machine.host.disk();
+        let dir = Path::new(self.run.deployment.restored_dir().unwrap_or(DATA)).join(INDEX_DIR);
+        let mut paths = disk.paths();
+        paths.retain(|path| path.starts_with(&dir));
+        let Some(path) = self.rng.choice(paths) else { return };
+        let length = disk.contents(&path).map_or(0, |contents| contents.len() as u64);
+        if length > 0 && disk.flip_bit(&path, self.rng.u64(..length)).is_ok() {
+            machine.host.trace().note(format_args!("{}: damage in {path:?}", machine.name()));
+            self.run.world().count(Case::DamagedIndexes, 1);
+        }
     }
 
     /// Ends the faults that last until `time` at most.

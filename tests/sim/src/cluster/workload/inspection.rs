@@ -13,7 +13,7 @@ use catga_host::{Host, timeout};
 
 use super::disturbance::SKEW_MAX_MS;
 use super::load::Answers;
-use super::{WorkloadRun, contention};
+use super::{WorkloadRun, contention, listings};
 use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
@@ -93,6 +93,10 @@ impl Inspection<'_> {
         for machine in simulation.machines_in_use() {
             let world = || Arc::clone(world);
             self.until_ok(|| ask(self.run, machine, |node| check_views(node, world()))).await??;
+            if self.run.world().has(Feature::Indexes) {
+                // The linearizable queries of the views have made the node apply all changes of accounts.
+                self.until_ok(|| listings::check_all(self.run, machine)).await??;
+            }
             let events = || ask(self.run, machine, |node| check_history_of(node, world()));
             world().count(Case::ForgottenEvent, self.until_ok(events).await??);
             let people = |node| check_people(node, world(), erased.clone());

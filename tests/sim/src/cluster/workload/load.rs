@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use catga_host::Host;
 use fastrand::Rng;
-use futures_util::future::{join, join_all, join4, join5};
+use futures_util::future::{join, join_all, join5};
 
 use super::backups::{self, MadeBackup};
-use super::{WorkloadRun, contention};
+use super::{WorkloadRun, contention, listings};
 use crate::invariants::AnsweredAppend;
 use crate::workload::features::{Feature, Features};
 use crate::workload::leases::Contender;
@@ -109,8 +109,10 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         })
     });
     let pauses = Box::pin(pause_each(nodes, world, ticks));
-    let unanswered =
-        join4(alarms, pauses, join_all(contenders), move_parcels(run, ticks, rng.fork()));
+    let contenders = join_all(contenders);
+    let parcels = move_parcels(run, ticks, rng.fork());
+    let lists = listings::check_during_faults(run, ticks, rng.fork());
+    let unanswered = join5(alarms, pauses, contenders, parcels, lists);
     let appends = count(Feature::Appends, ms / CONTEST_INTERVAL_MS).flat_map(|pair| {
         let at = ticks.mul_f64(rng.f64());
         [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))

@@ -12,6 +12,9 @@ use crate::tuning::Tuning;
 /// Projections of a node; each has a task and a checkpoint file.
 const PROJECTIONS: u64 = 4;
 
+/// The stores of the indexes of orders; each has a task, a manifest and tables.
+const INDEX_STORES: u64 = 2;
+
 /// Per-node subscribers; each has a task and a cursor file.
 const NODE_SUBSCRIBERS: u64 = 2;
 
@@ -80,7 +83,11 @@ impl MeasuredNode<'_> {
             "name lookup" => 1 + self.peers,
             // Keeps running after the first received snapshot.
             "snapshot-receive" => 1,
-            "projection" | "refold" => PROJECTIONS,
+            "projection" => PROJECTIONS,
+            "indexes" => 1,
+            // The indexes of another executable answer until the disk has room for new ones.
+            "index files" => INDEX_STORES,
+            "refold" => PROJECTIONS + 1,
             // One connection in each direction.
             "peer link" | "peer" => self.peers,
             _ => 0,
@@ -95,6 +102,8 @@ impl MeasuredNode<'_> {
             "checkpoint" | "snapshot" => 2,
             // A checkpoint, its proof, and the temporary file of an interrupted write.
             "view" => 3 * PROJECTIONS,
+            // A manifest, and the temporary file of an interrupted write.
+            "index manifest" => 2 * INDEX_STORES,
             // That of the search for unknown events, and the temporary file of an interrupted write.
             "bookmark" => 2,
             "cursor" | "known" => NODE_SUBSCRIBERS,
@@ -131,10 +140,13 @@ impl MeasuredNode<'_> {
     }
 }
 
-/// Returns the kind of a file: its directory if that holds one kind only, otherwise its extension.
+/// Returns the kind of a file: by its directory if that tells it, otherwise its extension.
 fn kind(path: &Path) -> String {
     let dir = path.parent().and_then(Path::file_name).and_then(|dir| dir.to_str());
     match dir {
+        Some("order-0" | "order-1") if path.extension().is_none_or(|end| end != "index") => {
+            "index manifest".to_owned()
+        }
         Some("views") => "view".to_owned(),
         Some("bookmarks") => "bookmark".to_owned(),
         Some("reserve") => "reserve".to_owned(),

@@ -52,6 +52,7 @@ searches! {
     detects_guard_ignores_views: GuardIgnoresViews violates Conflicts;
     detects_forgets_before_subscribers: ForgetsBeforeSubscribers violates Completion;
     detects_forgets_before_views: ForgetsBeforeViews violates Completion;
+    detects_index_keeps_former_entries: IndexKeepsFormerEntries violates Views;
     detects_incomplete_view_unreported: IncompleteViewUnreported violates Views;
     detects_paused_saga_unreported: PausedSagaUnreported violates Liveness;
     detects_error_text_in_clear: ErrorTextInClear violates Retention;

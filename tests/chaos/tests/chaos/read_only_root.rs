@@ -5,9 +5,10 @@ use std::path::Path;
 use std::process::Command as Process;
 
 use catga::prelude::*;
+use catga_fleet::{Server, ServerOptions};
 use catga_servers::require_root;
 
-use super::rig::Rig;
+use crate::order_cluster;
 
 /// Set for the process in which a test runs again.
 const CONFINED: &str = "CONFINED_TEST";
@@ -115,10 +116,13 @@ async fn large_reports_need_no_temporary_directory() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_check_of_sagas_needs_no_temporary_directory() {
     require_root().expect("root");
-    let mut rig = Rig::start().await;
-    rig.server.stop().await.expect("the node stops");
-    let entries = || rig.data.read_dir().expect("a directory").count();
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("node1");
+    let program = order_cluster();
+    let mut server = Server::start(ServerOptions::new(&program, &data)).await.expect("it starts");
+    server.stop().await.expect("the node stops");
+    let entries = || data.read_dir().expect("a directory").count();
     let before = entries();
-    run_confined(&rig.server.options().program, &["sagas", "check"], &rig.data);
+    run_confined(&program, &["sagas", "check"], &data);
     assert_eq!(entries(), before);
 }

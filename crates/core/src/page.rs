@@ -1,0 +1,155 @@
+//! The part of a list that a query asks for, and the reply with that part.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// The number of items on a page, unless the query has a `limit`.
+pub const LIMIT: usize = 50;
+
+/// The most items on a page.
+pub const LIMIT_MAX: usize = 1000;
+
+/// An empty `after` means the first page. So a cursor with no other character than this, also the empty one, is
+/// written with one more.
+const EMPTY: char = '∅';
+
+/// The name of the schema of [`Paged`], by which a route recognizes it.
+pub const PAGED: &str = "CatgaPaged";
+
+/// The part of a list that a query asks for. Flatten it into the query, and reply with [`Paged`].
+///
+/// ```
+/// use catga::Page;
+///
+/// let page = Page { after: Some("b".to_owned()), limit: 2 };
+/// let rest = ["a", "b", "c", "d", "e"].into_iter().filter(|name| Some(*name) > page.after.as_deref());
+/// let paged = page.of(rest, |name| *name);
+/// assert_eq!((paged.items, paged.next.as_deref()), (vec!["c", "d"], Some("d")));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(
+    feature = "openapi",
+    derive(utoipa::ToSchema),
+    schema(as = CatgaPage, description = "A part of a list")
+)]
+pub struct Page {
+    /// The `next` of the previous page; absent for the first page.
+    #[serde(default, deserialize_with = "cursor", serialize_with = "write_cursor")]
+    pub after: Option<String>,
+    /// The maximum number of items: 1 to 1000.
+    #[serde(default = "default_limit", deserialize_with = "limit")]
+    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 1000, default = 50))]
+    pub limit: usize,
+}
+
+/// One page of a list. Over HTTP, the response links to the next one by `Link: <…>; rel="next"`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Paged<T> {
+    /// The items, in order.
+    pub items: Vec<T>,
+    /// The `after` of the next page; none if this is the last one.
+    #[serde(default, deserialize_with = "cursor", serialize_with = "write_cursor")]
+    pub next: Option<String>,
+}
+
+/// The first 50 items.
+impl Default for Page {
+    fn default() -> Self {
+        Self { after: None, limit: LIMIT }
+    }
+}
+
+impl Page {
+    /// Takes the page from `rest`, the ordered items that follow [`after`](Self::after). It reads one extra item to
+    /// detect whether there is another page. `cursor` returns the `after` value for an item.
+    pub fn of<T, C: ToString>(
+        &self,
+        rest: impl IntoIterator<Item = T>,
+        cursor: impl FnOnce(&T) -> C,
+    ) -> Paged<T> {
+        let mut rest = rest.into_iter();
+        let items: Vec<_> = rest.by_ref().take(self.limit.clamp(1, LIMIT_MAX)).collect();
+        let last = items.last().filter(|_| rest.next().is_some());
+        Paged { next: last.map(|last| cursor(last).to_string()), items }
+    }
+}
+
+impl<T> Paged<T> {
+    /// Converts each item, as from an aggregate into what a caller may see of it.
+    pub fn map<U>(self, convert: impl FnMut(T) -> U) -> Paged<U> {
+        Paged { items: self.items.into_iter().map(convert).collect(), next: self.next }
+    }
+}
+
+fn default_limit() -> usize {
+    LIMIT
+}
+
+/// Treats an empty string as absent, since forms send empty values.
+fn cursor<'de, D: Deserializer<'de>>(source: D) -> Result<Option<String>, D::Error> {
+    let mut cursor = Option::<String>::deserialize(source)?.filter(|cursor| !cursor.is_empty());
+    if let Some(cursor) = cursor.as_mut().filter(|cursor| is_marked(cursor)) {
+        cursor.pop();
+    }
+    Ok(cursor)
+}
+
+#[allow(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn write_cursor<S: Serializer>(cursor: &Option<String>, to: S) -> Result<S::Ok, S::Error> {
+    match cursor {
+        Some(cursor) if is_marked(cursor) => to.serialize_some(&format!("{cursor}{EMPTY}")),
+        _ => cursor.serialize(to),
+    }
+}
+
+fn is_marked(cursor: &str) -> bool {
+    cursor.chars().all(|it| it == EMPTY)
+}
+
+/// The error names the field, since serde loses the path within a flattened struct.
+fn limit<'de, D: Deserializer<'de>>(source: D) -> Result<usize, D::Error> {
+    let limit = usize::deserialize(source).ok().filter(|limit| (1..=LIMIT_MAX).contains(limit));
+    limit.ok_or_else(|| {
+        de::Error::custom(format_args!("`limit` must be a whole number from 1 to {LIMIT_MAX}"))
+    })
+}
+
+#[cfg(feature = "openapi")]
+mod schema {
+    use std::borrow::Cow;
+
+    use utoipa::__dev::ComposeSchema;
+    use utoipa::ToSchema;
+    use utoipa::openapi::RefOr;
+    use utoipa::openapi::schema::Schema;
+
+    use super::{PAGED, Paged};
+
+    /// One page of a list
+    #[derive(ToSchema)]
+    #[expect(dead_code, reason = "only its schema is read")]
+    struct PagedSchema<T> {
+        /// The items, in order.
+        items: Vec<T>,
+        /// The `after` of the next page; none if this is the last one.
+        next: Option<String>,
+    }
+
+    /// The derive of `ToSchema` calls it for a field whose type is a `Paged`.
+    impl<T: ToSchema> ComposeSchema for Paged<T> {
+        fn compose(arguments: Vec<RefOr<Schema>>) -> RefOr<Schema> {
+            PagedSchema::<T>::compose(arguments)
+        }
+    }
+
+    /// A derived one would refer to the schema of `T`, and not list it.
+    impl<T: ToSchema> ToSchema for Paged<T> {
+        fn name() -> Cow<'static, str> {
+            PAGED.into()
+        }
+
+        fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+            schemas.push((T::name().into_owned(), T::schema()));
+            T::schemas(schemas);
+        }
+    }
+}

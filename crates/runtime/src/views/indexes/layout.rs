@@ -1,0 +1,146 @@
+//! The keys and values of the store that has the indexes of one aggregate.
+//!
+//! | key | value |
+//! |---|---|
+//! | [`RECORDS`], the [`stream_key`] | a [`StreamRecord`] |
+//! | the number of an index, a scope, a *place*, a version | the [`stream_key`] |
+//!
+//! The second kind is an entry. Its place is the indexed value, followed by the offset and the index of the event with
+//! which the stream began. So equal values are in the order of their creation, and a place is the same on all nodes. A
+//! cursor is a place.
+//!
+//! The version is that of the stream when the entry was added. It gives an order that is closed and opened again a new
+//! key, since the store counts correctly only if no key is written twice.
+//!
+//! Each entry is in the scope of all callers. If tenants are separate, it is also in the scope of the tenant that
+//! began its stream.
+
+use bytes::Bytes;
+use catga_core::{EventMeta, IndexKey};
+use prost::Message;
+use smallvec::SmallVec;
+use uuid::Uuid;
+
+/// Raise this number after a change of the keys, of the record or of the encoding of values. Stores are then rebuilt.
+pub(super) const LAYOUT: u32 = 1;
+
+/// The number of a hidden index with an entry for each stream that [has failed](StreamRecord::failure). The program's
+/// indexes have the numbers from 1.
+pub(super) const FAILED_STREAMS: u8 = 0;
+
+/// The first byte of the key of a record.
+const RECORDS: u8 = 0xfe;
+
+/// The first byte of a stream key that is a UUID. Any other key begins with `/`.
+const PACKED_UUID: u8 = 0;
+
+/// Names a stream within its category.
+pub(super) type StreamKey = SmallVec<[u8; 24]>;
+
+/// What the store knows of one stream.
+#[derive(Clone, Message)]
+pub(super) struct StreamRecord {
+    /// The version of the last folded event.
+    #[prost(uint64, tag = "1")]
+    pub(super) version: u64,
+    /// The end of each place of the stream: see [`beginning`].
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) beginning: Bytes,
+    /// The tenant that began the stream.
+    #[prost(string, optional, tag = "3")]
+    pub(super) owner: Option<String>,
+    /// The keys of the stream's entries, without their scope, in ascending order.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(super) entries: Vec<Bytes>,
+    /// The encoded state. `None` if it would be decoded as another state; a reader then folds the stream.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub(super) state: Option<Bytes>,
+    /// Why the stream cannot be folded or indexed. It then keeps its former entries, and reading one of them fails.
+    #[prost(string, optional, tag = "6")]
+    pub(super) failure: Option<String>,
+}
+
+/// The key of the stream whose name has `rest` after its category, such as `/7` in `order/7`. Each entry repeats that
+/// key, so a UUID is packed into its 16 bytes.
+pub(super) fn stream_key(rest: &str) -> StreamKey {
+    // Only the usual spelling of a UUID can be restored from its bytes.
+    let is_usual =
+        |text: &&str| text.len() == 36 && !text.bytes().any(|byte| byte.is_ascii_uppercase());
+    let text = rest.strip_prefix('/').filter(is_usual);
+    let Some(id) = text.and_then(|text| Uuid::try_parse(text).ok()) else {
+        return StreamKey::from_slice(rest.as_bytes());
+    };
+    let mut key = StreamKey::from_slice(&[PACKED_UUID]);
+    key.extend_from_slice(id.as_bytes());
+    key
+}
+
+/// The reverse of [`stream_key`]: appends the rest of the stream's name to `name`.
+pub(super) fn push_stream_key(key: &[u8], name: &mut String) {
+    match key.strip_prefix(&[PACKED_UUID]).and_then(|bytes| Uuid::from_slice(bytes).ok()) {
+        Some(id) => {
+            name.push('/');
+            name.push_str(id.as_hyphenated().encode_lower(&mut Uuid::encode_buffer()));
+        }
+        None => name.push_str(&String::from_utf8_lossy(key)),
+    }
+}
+
+pub(super) fn record_key(stream_key: &[u8]) -> Vec<u8> {
+    [&[RECORDS], stream_key].concat()
+}
+
+/// The bytes with which the keys of the entries of one index begin, in the scope of `tenant` or else of all callers.
+pub(super) fn entry_prefix(index: u8, tenant: Option<&str>) -> Vec<u8> {
+    // The capacity is enough for the rest of a typical key too.
+    let mut prefix = Vec::with_capacity(64);
+    prefix.push(index);
+    prefix.push(tenant.is_some().into());
+    if let Some(tenant) = tenant {
+        tenant.encode_key(&mut prefix);
+    }
+    prefix
+}
+
+/// Orders the entries with equal values. `first` is the first event of a stream, or its last new beginning.
+pub(super) fn beginning(first: &EventMeta) -> Bytes {
+    let mut bytes = Vec::with_capacity(16);
+    first.position.offset.0.encode_key(&mut bytes);
+    first.index.encode_key(&mut bytes);
+    bytes.into()
+}
+
+/// Appends `version` to a place. The last byte is the length of the version, so that [`without_version`] finds it.
+pub(super) fn with_version(mut place: Vec<u8>, version: u64) -> Bytes {
+    let length = place.len();
+    // Most entries are added by the first event of their stream, so that version takes no bytes.
+    if version > 1 {
+        version.encode_key(&mut place);
+    }
+    place.push((place.len() - length) as u8);
+    place.into()
+}
+
+/// The reverse of [`with_version`].
+pub(super) fn without_version(key: &[u8]) -> &[u8] {
+    let version_bytes = key.last().map_or(0, |length| usize::from(*length) + 1);
+    &key[..key.len().saturating_sub(version_bytes)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_spelling_of_a_key_is_restored() {
+        let id = "/0198c0de-0000-7000-8000-00000000abcd";
+        assert_eq!(stream_key(id).len(), 17);
+        let upper = id.to_uppercase();
+        let plain = id.replace('-', "");
+        for rest in [id, &upper, &plain, "/7", "/\0", "/", ""] {
+            let mut restored = String::new();
+            push_stream_key(&stream_key(rest), &mut restored);
+            assert_eq!(restored, rest);
+        }
+    }
+}

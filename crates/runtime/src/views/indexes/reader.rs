@@ -1,0 +1,236 @@
+//! Reads the indexes of an aggregate: one state, the count of a selection, or its states.
+//!
+//! Each read uses one snapshot of the store, so a page shows one moment even while commands go on.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use catga_core::{AFTER_ALL_KEYS, Fault, FaultCode, Paged, StreamName, hex, payload_hash};
+use catga_journal::store::{Direction, KeyRange, Snapshot};
+
+use super::Indexer;
+use super::definition::AnyState;
+use super::generation::Generation;
+use super::layout;
+use crate::base::race::yield_now;
+use crate::command::Commands;
+use crate::history::events::StateError;
+
+/// A long read lets other tasks run after this many states.
+const STATES_PER_TURN: usize = 128;
+
+/// The entries that a list selects of one index. All values are encoded.
+#[derive(Clone, Debug)]
+pub(crate) struct Selection {
+    /// The name of the index method.
+    pub(crate) index: &'static str,
+    /// The first parts of the values, which all selected entries share.
+    pub(crate) equal: Vec<u8>,
+    /// The bounds of what follows those parts. A bound includes or excludes all values that begin with it.
+    pub(crate) from: Bound<Vec<u8>>,
+    pub(crate) to: Bound<Vec<u8>>,
+    pub(crate) direction: Direction,
+    pub(crate) skip: u64,
+}
+
+/// How much one read returns at most.
+#[derive(Clone, Copy)]
+pub(crate) struct ReadLimit {
+    pub(crate) states: usize,
+    /// The read ends once its stored states have this size.
+    pub(crate) bytes: usize,
+}
+
+/// Who reads.
+pub(crate) struct Caller {
+    /// `None` if the caller may read the streams of all tenants.
+    pub(crate) tenant: Option<Arc<str>>,
+    /// True if the caller has a `Tx`, and relies on `Tx::require` to guard its decision.
+    pub(crate) needs_guard: bool,
+}
+
+/// A selection within the current contents of the store.
+pub(crate) struct Reader {
+    generation: Arc<Generation>,
+    snapshot: Snapshot,
+    range: KeyRange,
+    /// The bytes with which each cursor of the index begins.
+    cursor_mark: [u8; 4],
+}
+
+impl Indexer {
+    /// Returns the state of `stream` if the store has it, and if `tenant` plainly may read it. Otherwise the caller
+    /// folds the stream, so this never waits for the indexes.
+    pub(crate) async fn stored_state(
+        &self,
+        commands: &Commands,
+        stream: &StreamName,
+        tenant: Option<&str>,
+    ) -> Option<AnyState> {
+        let journal = &commands.node.journal;
+        let applied = journal.applied().get();
+        let generation = self.serving().filter(|serving| !serving.is_inherited)?;
+        let snapshot = generation.store.snapshot();
+        let record = generation.record(&snapshot, &self.definition.key_of(stream)).ok()??;
+
+        if tenant.zip(record.owner.as_deref()).is_some_and(|(tenant, owner)| tenant != owner) {
+            return None;
+        }
+        if snapshot.offset() < applied {
+            let newer = journal.stream_after(stream, record.version).await.ok()?;
+            if !newer.events.is_empty() {
+                return None;
+            }
+        }
+        self.definition.decode(&record, false)
+    }
+
+    /// Waits until the indexes have all that the node has applied, and begins to read `selection`.
+    pub(crate) async fn reader(
+        &self,
+        commands: &Commands,
+        selection: &Selection,
+        caller: &Caller,
+    ) -> Result<Reader, Fault> {
+        commands.node.copied.check_not_copied(&self.definition.stored_category)?;
+        let (generation, snapshot) = loop {
+            let generation = self.current(commands).await?;
+            let snapshot = generation.store.snapshot();
+            // The store of a retired generation may be empty already.
+            if !generation.is_retired() {
+                break (generation, snapshot);
+            }
+        };
+        let category = self.definition.category;
+        if caller.needs_guard && generation.failed_streams.lock().is_some() {
+            let message = format!(
+                "the indexes of `{category}` lack a stream that cannot be folded, so `Tx::require` cannot guard a \
+                 decision by their lists; `/health` names the stream"
+            );
+            return Err(Fault::new(FaultCode::ProjectionQuarantined, message));
+        }
+
+        let mut numbered = self.definition.indexing.methods.iter().zip(1..);
+        let (method, number) = numbered
+            .find(|(method, _)| method.name == selection.index)
+            .expect("the macro declares each index that it names");
+        let tenant = caller.tenant.as_deref().filter(|_| generation.separates_tenants);
+        let prefix = layout::entry_prefix(number, tenant);
+
+        // A cursor has no meaning in the journal of another shard, or after a change of the index method.
+        let incarnation = commands.node.journal.incarnation();
+        let mut description = format!("{incarnation} {category} {} ", method.source_hash);
+        (method.describe)(&mut description);
+        let cursor_mark = (payload_hash(description.as_bytes()) as u32).to_be_bytes();
+        Ok(Reader { generation, snapshot, range: selection.key_range(prefix), cursor_mark })
+    }
+}
+
+impl Selection {
+    /// All entries of the index, in ascending order.
+    pub(crate) fn all(index: &'static str) -> Self {
+        Self {
+            index,
+            equal: Vec::new(),
+            from: Bound::Unbounded,
+            to: Bound::Unbounded,
+            direction: Direction::Ascending,
+            skip: 0,
+        }
+    }
+
+    fn key_range(&self, prefix: Vec<u8>) -> KeyRange {
+        let before = |value: &[u8]| [&self.equal, value].concat();
+        let after = |value: &[u8]| [&self.equal, value, &[AFTER_ALL_KEYS]].concat();
+        let from = match &self.from {
+            Bound::Included(value) => before(value),
+            Bound::Excluded(value) => after(value),
+            Bound::Unbounded => before(&[]),
+        };
+        let to = match &self.to {
+            Bound::Included(value) => after(value),
+            Bound::Excluded(value) => before(value),
+            Bound::Unbounded => after(&[]),
+        };
+        KeyRange { prefix, from, to }
+    }
+}
+
+impl Reader {
+    pub(crate) fn count(&self) -> Result<u64, Fault> {
+        self.snapshot.count(&self.range).map_err(|error| self.generation.store_fault(&error))
+    }
+
+    /// Leaves out the entries up to `cursor`, in the direction of `selection`. A cursor can only narrow the selection.
+    pub(crate) fn continue_after(
+        &mut self,
+        cursor: &str,
+        selection: &Selection,
+    ) -> Result<(), Fault> {
+        let cursor = hex::decode(cursor.trim()).unwrap_or_default();
+        let place = cursor.strip_prefix(&self.cursor_mark);
+        let Some(place) = place.filter(|place| place.starts_with(&selection.equal)) else {
+            return Err(Fault::invalid(
+                "the cursor `after` is not from this list; begin with the first page",
+            ));
+        };
+        let KeyRange { from, to, .. } = &mut self.range;
+        match selection.direction {
+            Direction::Ascending => *from = [place, &[AFTER_ALL_KEYS]].concat().max(from.clone()),
+            Direction::Descending => *to = place.to_vec().min(to.clone()),
+        }
+        Ok(())
+    }
+
+    /// Reads the first states of the selection.
+    pub(crate) async fn page(
+        self,
+        commands: &Commands,
+        selection: &Selection,
+        limit: ReadLimit,
+    ) -> Result<Paged<AnyState>, Fault> {
+        let store_fault = |error| self.generation.store_fault(&error);
+        let scan = self.snapshot.scan(self.range.clone(), selection.direction, selection.skip);
+        let mut scan = scan.map_err(store_fault)?;
+
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        let mut last_key = None;
+        while let Some(entry) = scan.next_entry().map_err(store_fault)? {
+            if items.len() >= limit.states || bytes >= limit.bytes {
+                let cursor = |key: bytes::Bytes| {
+                    hex::encode(&[&self.cursor_mark, layout::without_version(&key)].concat())
+                };
+                return Ok(Paged { items, next: last_key.map(cursor) });
+            }
+            let (state, stored_bytes) = self.state(commands, &entry.value).await?;
+            items.push(state);
+            bytes += stored_bytes;
+            last_key = Some(entry.key);
+            if items.len().is_multiple_of(STATES_PER_TURN) {
+                yield_now().await;
+            }
+        }
+        Ok(Paged { items, next: None })
+    }
+
+    /// The state of the stream with this `key`, and the size in which it is stored.
+    async fn state(&self, commands: &Commands, key: &[u8]) -> Result<(AnyState, usize), Fault> {
+        let generation = &self.generation;
+        let stream = generation.definition.stream_of(key);
+        let Some(record) = generation.record(&self.snapshot, key)? else {
+            return Err(generation.damaged(&format_args!("the entry of {stream} has no record")));
+        };
+        if let Some(reason) = &record.failure {
+            let message = format!("the list has stream {stream}, which cannot be read: {reason}");
+            return Err(Fault::new(FaultCode::Unreadable, message));
+        }
+
+        match generation.state_of(&*commands.node.journal, &stream, &record).await {
+            Ok(state) => Ok((state, record.state.map_or(0, |state| state.len()))),
+            Err(StateError::Fault(fault)) => Err(fault),
+            // The stream has ended or begun again since the snapshot, and its events are forgotten already.
+            Err(error) => Err(Fault::new(FaultCode::PositionNotReached, error.to_string())),
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! [`States`], with which a service reads one aggregate by its key, and lists aggregates by an index.
+//!
+//! One aggregate comes from the store of the [indexes](super::indexes) if that has its current state. Otherwise its
+//! stream is folded as by `Tx::load`, from a cached state or a snapshot. [`list`] has the lists.
+
+mod list;
+
+use std::any::TypeId;
+use std::marker::PhantomData;
+use std::sync::Arc;
+
+use catga_core::{
+    Aggregate, Context, Fault, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
+};
+use catga_journal::Watermark;
+
+pub use self::list::List;
+use super::indexes::reader::Caller;
+use super::indexes::{AnyState, Indexer};
+use crate::base::late::Late;
+use crate::command::Running;
+use crate::history::events::caller_has_tx;
+
+/// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
+///
+/// A service gets it from [`Wiring::states`](crate::Wiring::states), and other code from
+/// [`Node::states`](crate::Node::states). Each read sees all that this node has applied, so it has the read level of the
+/// query that makes it.
+///
+/// ```
+/// # use catga::prelude::*;
+/// use catga::{Page, Paged, States};
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "order.placed", stream = Order, key = id)]
+/// # struct Placed { id: u64, customer: String }
+///
+/// #[derive(Clone, Serialize, Deserialize)]
+/// struct Order { id: u64, customer: String }
+///
+/// #[aggregate(name = "order")]
+/// impl Order {
+///     fn placed(event: &Placed) -> Self {
+///         Self { id: event.id, customer: event.customer.clone() }
+///     }
+///
+///     #[index]
+///     fn customer(&self) -> &str {
+///         &self.customer
+///     }
+/// }
+///
+/// async fn example(orders: States<Order>, page: &Page) -> Result<(), Fault> {
+///     let order: Option<Order> = orders.get(&7).await?;
+///     let newest: Paged<Order> = orders.by(Order::CUSTOMER).is("ann").rev().page(page).await?;
+///     Ok(())
+/// }
+/// ```
+pub struct States<A> {
+    source: StateSource,
+    aggregate: PhantomData<fn() -> A>,
+}
+
+/// The part of [`States`] that does not depend on the type of the aggregate.
+#[derive(Clone)]
+struct StateSource {
+    node: Late<dyn Running>,
+    declared: DeclaredStates,
+    reads_all_tenants: bool,
+    is_unguarded: bool,
+}
+
+/// What all [`States`] of one aggregate share on a node.
+#[derive(Clone, Debug)]
+pub(crate) struct DeclaredStates {
+    pub(crate) aggregate: TypeId,
+    /// Each read adds this view to those that the current handler has read.
+    pub(crate) view: ViewSet,
+    /// How far that view counts as folded: always to the end, since commands never wait for it.
+    pub(crate) folded: Arc<Watermark>,
+    /// `None` if the aggregate has no indexes, or the node does not keep them.
+    pub(crate) indexer: Option<Arc<Indexer>>,
+}
+
+impl DeclaredStates {
+    pub(crate) fn without_indexes<A: Aggregate>() -> Self {
+        let folded = Arc::new(Watermark::new(Offset(u64::MAX)));
+        Self { aggregate: TypeId::of::<A>(), view: ViewSet::default(), folded, indexer: None }
+    }
+
+    pub(crate) fn find<A: Aggregate>(all: &[Self]) -> Option<&Self> {
+        all.iter().find(|declared| declared.aggregate == TypeId::of::<A>())
+    }
+}
+
+impl<A: Aggregate> States<A> {
+    pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates) -> Self {
+        let source = StateSource { node, declared, reads_all_tenants: false, is_unguarded: false };
+        Self { source, aggregate: PhantomData }
+    }
+
+    /// States without a node, for a test of a service's other handlers. Each read fails with `starting`.
+    pub fn detached() -> Self {
+        Self::new(Late::unset(), DeclaredStates::without_indexes::<A>())
+    }
+
+    /// Reads the aggregate of the stream `key`; none if the stream does not exist or has ended.
+    ///
+    /// This adds no condition to a transaction. A handler that decides by the aggregate uses
+    /// [`Tx::load`](catga_core::Tx::load).
+    ///
+    /// # Errors
+    /// When the stream cannot be read or folded, or belongs to [another tenant](crate::Builder::separate_tenants) or
+    /// another shard. When `key` has more or fewer parts than the keys of the events.
+    pub async fn get(&self, key: &(impl StreamKey + Sync + ?Sized)) -> Result<Option<A>, Fault> {
+        let stream = StreamName::of::<A>(key);
+        let node = self.source.node.get()?;
+        let commands = node.commands();
+        let caller = self.source.begin_read();
+        let tenant = caller.tenant.as_deref();
+        commands.node.copied.check_own(&stream)?;
+
+        // The first condition is constant, so that a program without indexes does not contain their code.
+        if const { A::INDEXING.is_some() }
+            && let Some(indexer) = &self.source.declared.indexer
+            && let Some(state) = indexer.stored_state(commands, &stream, tenant).await
+        {
+            return Ok(Some(typed(state)));
+        }
+
+        let state = Box::pin(read_state::<A>(&*commands.streams, &stream)).await;
+        // The tenant is checked after the read, since another tenant may begin the stream meanwhile. An error of the
+        // fold may quote the stream's events, so it comes last too.
+        commands.streams.tenants.admit(&stream, tenant).await?;
+        state
+    }
+
+    /// Lists all aggregates that have an entry in `index`, in the order of its values. Narrow the list with
+    /// [`is`](List::is), [`range`](List::range) or [`prefix`](List::prefix).
+    pub fn by<Parts>(&self, index: Index<A, Parts>) -> List<A, Parts> {
+        List::new(self.source.clone(), index)
+    }
+
+    /// Returns states that also read the streams of [other tenants](crate::Builder::separate_tenants).
+    #[must_use]
+    pub fn all_tenants(&self) -> Self {
+        let source = StateSource { reads_all_tenants: true, ..self.source.clone() };
+        Self { source, aggregate: PhantomData }
+    }
+
+    /// Returns states for a handler with a `Tx` whose decision stays right if the aggregates change meanwhile. Their
+    /// reads do not raise the finding `state-unguarded`.
+    #[must_use]
+    pub fn unguarded(&self) -> Self {
+        let source = StateSource { is_unguarded: true, ..self.source.clone() };
+        Self { source, aggregate: PhantomData }
+    }
+}
+
+impl StateSource {
+    /// Notes the read for the guards of the current handler, and returns who reads.
+    fn begin_read(&self) -> Caller {
+        if !self.is_unguarded {
+            self.declared.view.note_read();
+        }
+        let tenant = if self.reads_all_tenants { None } else { Context::current().tenant };
+        Caller { tenant, needs_guard: !self.is_unguarded && caller_has_tx() }
+    }
+}
+
+fn typed<A: Aggregate>(state: AnyState) -> A {
+    let state = state.downcast().expect("an indexer has the states of its own aggregate");
+    Arc::unwrap_or_clone(state)
+}
+
+impl<A> Clone for States<A> {
+    fn clone(&self) -> Self {
+        Self { source: self.source.clone(), aggregate: PhantomData }
+    }
+}
+
+catga_core::debug_struct!([A] States<A>, |_states| aggregate: std::any::type_name::<A>());

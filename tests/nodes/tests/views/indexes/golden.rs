@@ -1,0 +1,116 @@
+//! Opens the indexes that an earlier release has stored in `tests/golden/aggregate-indexes`. They are never changed.
+//!
+//! `GOLDEN_INDEXES=DIR` makes the test of this build write such a directory.
+
+use std::fs;
+
+use catga::DataDir;
+
+use super::*;
+
+// Keep this source and that of `release!`, since the files have their hash.
+release!(Stored {
+    #[index]
+    fn open_customer(&self) -> Option<&str> {
+        (self.0.status == Status::Open).then_some(&self.0.customer)
+    }
+
+    #[index]
+    fn status_and_cents(&self) -> (Status, i64) {
+        (self.0.status, self.0.cents)
+    }
+});
+
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "order.open-of-ann", reply = Vec<u32>)]
+struct OpenOfAnn {}
+
+struct Queries(catga::States<Stored>);
+
+#[service]
+impl Queries {
+    async fn open(&self, _query: OpenOfAnn) -> Answer<Vec<u32>> {
+        Ok(listed!(self.0.by(Stored::OPEN_CUSTOMER).is("ann")))
+    }
+}
+
+async fn start_stored(host: &Arc<VirtualHost>) -> Node {
+    let builder = commands().separate_tenants().service(|wiring| Queries(wiring.states()));
+    start_in(host, builder, DataDir::new("/data").segment_bytes(4096)).await
+}
+
+/// Writes a data directory whose last event is not in the files of the indexes, and a cursor.
+fn write(golden: &Path) {
+    run_one_build(async |host| {
+        let node = start_stored(&host).await;
+        place_four(&node).await;
+        node.send(placing(5, "ann", -7)).tenant("north").await.expect("placed");
+        node.send(placing(6, "ann", 300)).tenant("south").await.expect("placed");
+        save_indexes(&host, &node).await;
+        cancel(&node, 1).await;
+        let page =
+            node.states::<Stored>().by(Stored::STATUS_AND_CENTS).page(&page_after(None, 2)).await;
+        let cursor = page.expect("a page").next.expect("more pages");
+        node.shutdown().await;
+
+        // The reserve is only free space.
+        for path in host.disk().paths().iter().filter(|path| !path.starts_with("/data/reserve")) {
+            let copy = golden.join(path.strip_prefix("/").expect("it is absolute"));
+            fs::create_dir_all(copy.parent().expect("a directory")).expect("created");
+            fs::write(copy, host.disk().contents(path).expect("a file")).expect("written");
+        }
+        fs::write(golden.join("cursor.txt"), cursor).expect("written");
+    });
+}
+
+/// Checks the lists of a node on the data in `golden`. Returns true if the node has continued the files.
+fn check(golden: &Path) -> bool {
+    run(2, async |host| {
+        host.set_build_id(1);
+        let mut unread = vec![PathBuf::from("data")];
+        while let Some(path) = unread.pop() {
+            let source = golden.join(&path);
+            if source.is_dir() {
+                let entries = fs::read_dir(source).expect("a directory");
+                unread.extend(entries.map(|entry| path.join(entry.expect("an entry").file_name())));
+            } else {
+                let contents = fs::read(source).expect("a file");
+                write_file(&host, &Path::new("/").join(path), &contents).await;
+            }
+        }
+
+        FOLDED_ORDERS.set(0);
+        let node = start_stored(&host).await;
+        assert_eq!(node.ask(OpenOfAnn {}).await, Ok(vec![4, 5, 6]));
+        assert_eq!(node.ask(OpenOfAnn {}).tenant("south").await, Ok(vec![6]));
+        let list = node.states::<Stored>().by(Stored::STATUS_AND_CENTS);
+        assert_eq!(listed!(list.clone()), [5, 4, 2, 6, 3, 1]);
+        let cursor = fs::read_to_string(golden.join("cursor.txt")).expect("a file");
+        let page = list.page(&page_after(Some(cursor), 2)).await.expect("a page");
+        assert_eq!(ids(&page.items), [2, 6]);
+        FOLDED_ORDERS.get() == 0
+    })
+}
+
+fn stored() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/aggregate-indexes")
+}
+
+#[test]
+fn data_and_cursors_of_an_earlier_release_give_the_same_lists() {
+    check(&stored());
+}
+
+/// A release may change the format, and build the indexes again. It then stores a further directory for this test.
+#[test]
+fn the_stored_files_are_continued_without_a_rebuild() {
+    assert!(check(&stored()));
+}
+
+#[test]
+fn files_of_this_build_are_continued_without_a_rebuild() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = std::env::var_os("GOLDEN_INDEXES").map_or(dir.path().to_owned(), Into::into);
+    write(&path);
+    assert!(check(&path));
+}

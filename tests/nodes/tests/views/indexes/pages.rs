@@ -1,0 +1,175 @@
+//! Pages, their cursors and their limits.
+
+use catga::Paged;
+
+use super::*;
+
+async fn newest_open(node: &Node, after: Option<String>) -> Paged<Order> {
+    let list = node.states::<Order>().by(Order::OPEN_CUSTOMER).is("ann").rev();
+    list.page(&page_after(after, 2)).await.expect("a page")
+}
+
+async fn place_six(node: &Node) {
+    for id in 1..=6 {
+        place(node, id, "ann", 0).await;
+    }
+}
+
+#[test]
+fn writes_between_pages_neither_repeat_nor_hide_an_order() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, shop()).await;
+        place_six(&node).await;
+        let first = newest_open(&node, None).await;
+        assert_eq!(ids(&first.items), [6, 5]);
+
+        // The order of the cursor leaves the list, and so does one of the next page.
+        place(&node, 7, "ann", 0).await;
+        cancel(&node, 5).await;
+        cancel(&node, 3).await;
+        let second = newest_open(&node, first.next).await;
+        assert_eq!(ids(&second.items), [4, 2]);
+
+        // The order of the cursor leaves the list, and returns.
+        cancel(&node, 2).await;
+        assert_eq!(open_of_ann(&node).await, [1, 4, 6, 7]);
+        edit(&node, 2, Change::Status(Status::Open)).await;
+        let last = newest_open(&node, second.next).await;
+        assert_eq!((ids(&last.items), last.next), (vec![1], None));
+    });
+}
+
+#[test]
+fn a_full_last_page_has_no_cursor_and_a_skip_begins_at_the_cursor() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, shop()).await;
+        place_six(&node).await;
+        let list = node.states::<Order>().by(Order::CUSTOMER);
+        let first = list.page(&page_after(None, 2)).await.expect("a page");
+        let last = list.skip(2).page(&page_after(first.next, 2)).await.expect("a page");
+        assert_eq!((ids(&last.items), last.next), (vec![5, 6], None));
+    });
+}
+
+#[test]
+fn a_cursor_works_on_each_node_and_after_a_rebuild() {
+    run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        let mut nodes = cluster.start_all(|_| shop()).await;
+        let leader = leader(&nodes);
+        place_six(&nodes[leader]).await;
+        // The running nodes add the entry of order 5 a second time. A rebuild adds it once.
+        for status in [Status::Cancelled, Status::Open] {
+            test.advance(Duration::from_secs(1)).await;
+            edit(&nodes[leader], 5, Change::Status(status)).await;
+        }
+        let first = newest_open(&nodes[leader], None).await;
+        let text = first.next.expect("more pages");
+
+        let rebuilt = (leader + 1) % 3;
+        cluster.restart(&mut nodes, rebuilt, shop(), cluster.config(rebuilt)).await;
+        test.advance(Duration::from_secs(1)).await;
+        for node in &nodes {
+            let second = newest_open(node, Some(text.clone())).await;
+            assert_eq!(ids(&second.items), [4, 3], "{}", node.name());
+            assert_eq!(newest_open(node, None).await.next.expect("more pages"), text);
+        }
+    });
+}
+
+#[test]
+fn a_cursor_of_another_list_is_refused_and_a_changed_one_stays_within_its_list() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, shop()).await;
+        place_four(&node).await;
+        let orders = node.states::<Order>();
+        let of_ann = orders.by(Order::CUSTOMER).is("ann");
+        let cursor = of_ann.page(&page_after(None, 1)).await.expect("a page").next;
+        for refusal in [
+            orders.by(Order::CUSTOMER).is("bob").page(&page_after(cursor.clone(), 9)).await,
+            orders.by(Order::OPEN_CUSTOMER).is("ann").page(&page_after(cursor.clone(), 9)).await,
+            of_ann.page(&page_after(Some("00".to_owned()), 9)).await,
+            of_ann.page(&page_after(Some("ff".repeat(40)), 9)).await,
+        ] {
+            assert_eq!(refusal.map_err(|fault| fault.code()), Err(FaultCode::InvalidMessage));
+        }
+
+        let text = cursor.expect("more pages");
+        for length in (0..=text.len()).step_by(2) {
+            for (end, list) in [("", of_ann.clone()), ("ffff", of_ann.clone().rev())] {
+                let changed = format!("{}{end}", &text[..length]);
+                match list.page(&page_after(Some(changed.clone()), 9)).await {
+                    Ok(page) => assert!(!ids(&page.items).contains(&2), "{changed}"),
+                    Err(refusal) => assert_eq!(refusal.code(), FaultCode::InvalidMessage),
+                }
+            }
+        }
+    });
+}
+
+#[test]
+fn a_page_has_one_to_a_thousand_orders_and_take_has_no_limit() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, shop()).await;
+        // Each tag is an entry.
+        for id in 0..35 {
+            place(&node, id, "ann", 0).await;
+            edit(&node, id, Change::Tags((0..30).map(|tag| format!("{tag}")).collect())).await;
+        }
+        let list = node.states::<Order>().by(Order::TAGS);
+        assert_eq!(list.page(&page_after(None, 0)).await.expect("a page").items.len(), 1);
+
+        let first = list.page(&page_after(None, 5000)).await.expect("a page");
+        let last = list.page(&page_after(first.next, 5000)).await.expect("a page");
+        assert_eq!((first.items.len(), last.items.len(), last.next), (1000, 50, None));
+        assert_eq!(list.take(5000).await.expect("a list").len(), 1050);
+    });
+}
+
+release!(Dearest {
+    #[index]
+    fn cents(&self) -> std::cmp::Reverse<i64> {
+        std::cmp::Reverse(self.0.cents)
+    }
+});
+
+release!(ByCents {
+    #[index]
+    fn cents(&self) -> i64 {
+        self.0.cents
+    }
+});
+
+release!(ByDoubledCents {
+    #[index]
+    fn cents(&self) -> i64 {
+        2 * self.0.cents
+    }
+});
+
+#[test]
+fn reversed_values_keep_equal_ones_in_the_order_of_their_creation() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, commands().aggregate::<Dearest>()).await;
+        for (id, cents) in [(1, 5), (2, 700), (3, -1), (4, 700)] {
+            place(&node, id, "ann", cents).await;
+        }
+        assert_eq!(listed!(node.states::<Dearest>().by(Dearest::CENTS)), [2, 4, 1, 3]);
+    });
+}
+
+#[test]
+fn a_cursor_is_refused_after_a_change_of_the_index_method() {
+    run_one_build(async |host| {
+        let node = start(&host, commands().aggregate::<ByCents>()).await;
+        place_four(&node).await;
+        let first = node.states::<ByCents>().by(ByCents::CENTS).page(&page_after(None, 1)).await;
+        let second = page_after(first.expect("a page").next, 1);
+        node.shutdown().await;
+
+        let node = start(&host, commands().aggregate::<ByDoubledCents>()).await;
+        let list = node.states::<ByDoubledCents>().by(ByDoubledCents::CENTS);
+        let refusal = list.page(&second).await.map(drop).expect_err("the values have changed");
+        assert_eq!(refusal.code(), FaultCode::InvalidMessage);
+    });
+}
