@@ -85,6 +85,8 @@ impl MeasuredNode<'_> {
             "snapshot-receive" => 1,
             "projection" => PROJECTIONS,
             "indexes" => 1,
+            // A member with indexes checks whether a peer can replace it.
+            "table-watch" => 1,
             // The indexes of another executable answer until the disk has room for new ones.
             "index files" => INDEX_STORES,
             "refold" => PROJECTIONS + 1,
