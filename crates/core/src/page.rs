@@ -102,7 +102,7 @@ fn write_cursor<S: Serializer>(cursor: &Option<String>, to: S) -> Result<S::Ok, 
 }
 
 fn is_marked(cursor: &str) -> bool {
-    cursor.chars().all(|it| it == EMPTY)
+    cursor.chars().all(|character| character == EMPTY)
 }
 
 /// The error names the field, since serde loses the path within a flattened struct.

@@ -40,7 +40,8 @@ pub(super) fn take(block: &mut ItemImpl, errors: &mut Errors) -> (Vec<IndexMetho
                 continue;
             }
         };
-        let attribute = method.attrs.iter().find(|it| is_index(it)).expect("it was found").clone();
+        let attribute = method.attrs.iter().find(|attribute| is_index(attribute));
+        let attribute = attribute.expect("the method has the attribute").clone();
         method.attrs.retain(|attribute| !is_index(attribute));
 
         if !matches!(attribute.meta, Meta::Path(_)) {

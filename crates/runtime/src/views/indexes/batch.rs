@@ -103,7 +103,7 @@ impl<'a> Batch<'a> {
     ) -> Result<StreamRecord, Fault> {
         // The events before a new beginning do not matter, and neither does the former state.
         let last_beginning = events.iter().rposition(|event| begins_stream(event));
-        let continued = former.filter(|_| last_beginning.is_none());
+        let continued = if last_beginning.is_some() { None } else { former };
         let owner = match former {
             Some(former) => former.owner.clone(),
             None => self.owner(events[0]).await?,
@@ -113,7 +113,7 @@ impl<'a> Batch<'a> {
         let mut record = StreamRecord {
             version: events[events.len() - 1].meta.version,
             beginning: continued
-                .map_or_else(|| layout::beginning(first), |it| it.beginning.clone()),
+                .map_or_else(|| layout::beginning(first), |record| record.beginning.clone()),
             owner,
             ..StreamRecord::default()
         };

@@ -114,7 +114,7 @@ impl Indexer {
         let (method, number) = numbered
             .find(|(method, _)| method.name == selection.index)
             .expect("the macro declares each index that it names");
-        let tenant = caller.tenant.as_deref().filter(|_| generation.separates_tenants);
+        let tenant = if generation.separates_tenants { caller.tenant.as_deref() } else { None };
         let prefix = layout::entry_prefix(number, tenant);
 
         // A cursor has no meaning in the journal of another shard, or after a change of the index method.
