@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import type { Schemas } from '../src/lib/view';
 import { flow, until } from './harness';
 
-const LETTERS = '/cluster/subscribers/confirmations/dead-letters';
+const LETTERS = '/cluster/letters';
 
 flow(
   'a group of dead letters is retried and discarded, and a lost answer repeats nothing',
   async ({ open, check, cluster }) => {
     const letters = async () =>
-      (await cluster.ask<Schemas['DeadLetters']>('GET', LETTERS)).deadLetters;
+      (await cluster.ask<Schemas['CatgaLetters']>('GET', `${LETTERS}?source=confirmations`)).items;
     await until(async () => (await letters()).length === 2);
     const before = await letters();
     const page = await open('#/deliveries', { failures: true });
@@ -17,7 +17,10 @@ flow(
 
     await page.getByRole('button', { name: 'Retry all 2' }).click();
     const line = await dialog.locator('code').innerText();
-    assert.match(line, /^order-saga letters confirmations retry --at=\S+( [\da-f.-]+@\d+){2}$/);
+    assert.match(
+      line,
+      /^order-saga letters retry --at=\S+( subscriber:confirmations:[\da-f.-]+@\d+){2}$/,
+    );
     await dialog.getByRole('button', { name: 'Retry all 2' }).click();
     await dialog.getByText('All 2 changes are recorded.').waitFor();
     await page.keyboard.press('Escape');
@@ -38,12 +41,12 @@ flow(
     // A colleague retries the letter while the dialog is open.
     const [first] = await letters();
     await page.getByRole('button', { name: 'Discard', exact: true }).first().click();
-    await cluster.ask('POST', `${LETTERS}/${first?.event}/retry`);
+    await cluster.ask('POST', `${LETTERS}/${first?.id}/retry`);
     await dialog.getByRole('textbox').fill('1');
     await page.keyboard.press('Enter');
     await dialog.getByText('had changed since you saw it').waitFor();
     await until(async () => (await letters())[0]?.at !== first?.at);
-    const reread = page.waitForResponse(`**${LETTERS}`);
+    const reread = page.waitForResponse(`**${LETTERS}?*`);
     await page.keyboard.press('Escape');
     await (await reread).finished();
 
@@ -52,7 +55,7 @@ flow(
       await page.getByRole('button', { name: 'Discard all 2' }).click();
       const shown = await dialog.innerText();
       const now = await letters();
-      if (now.every((it) => shown.includes(`${it.event}@${it.attempts}`))) return true;
+      if (now.every((it) => shown.includes(`${it.id}@${it.version}`))) return true;
       await page.keyboard.press('Escape');
       await dialog.waitFor({ state: 'hidden' });
       return false;
@@ -91,6 +94,25 @@ flow('a large, deep payload is folded, and text stays text', async ({ open }) =>
   await page.close();
 });
 
+flow('dead sends are shown while the other dead letters cannot be read', async ({ open }) => {
+  const page = await open('#/deliveries');
+  await page.route('**/cluster/nodes*', async (route) => {
+    const text = await (await route.fetch()).text();
+    const body = text.replace(/"deadSends":\d+/g, '"deadSends":1');
+    await route.fulfill({ contentType: 'application/json', body });
+  });
+  const letter = { id: 'send:a', kind: 'send', source: 'pay', message: 'pay', attempts: 1 };
+  await page.route('**/cluster/letters?kind=send&*', (route) =>
+    route.fulfill({ json: { items: [{ ...letter, waiting: 0, cause: 'it is frozen' }] } }),
+  );
+  // This request never gets an answer.
+  await page.route('**/cluster/letters?kind=subscriber*', () => undefined);
+  await page.reload();
+  await page.getByRole('article').filter({ hasText: 'it is frozen' }).waitFor();
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.close();
+});
+
 flow('dead sends are read again at an equal count, and a running one stays', async ({ open }) => {
   const page = await open('#/deliveries');
   const send = { name: 'a%2Fb', command: 'pay', due: null, attempts: 1, version: 7 };
@@ -100,10 +122,23 @@ flow('dead sends are read again at an equal count, and a running one stays', asy
     const body = text.replace(/"deadSends":\d+/g, '"deadSends":1');
     await route.fulfill({ contentType: 'application/json', body });
   });
-  await page.route('**/cluster/sends?deadLetters*', (route) =>
-    route.fulfill({ json: { items: [{ ...send, lastError: errors.pop() ?? 'it is frozen' }] } }),
+  const letter = { ...send, id: 'send:a%2Fb', kind: 'send', source: 'pay', message: 'pay' };
+  await page.route('**/cluster/letters?kind=send&*', (route) =>
+    route.fulfill({
+      json: { items: [{ ...letter, waiting: 0, cause: errors.pop() ?? 'it is frozen' }] },
+    }),
   );
-  await page.getByText('it is frozen').waitFor();
+  const group = page.getByRole('article').filter({ hasText: 'it is frozen' });
+  let retried = '';
+  await page.route('**/retry?*', (route) => {
+    retried = route.request().url();
+    return route.fulfill({ status: 202 });
+  });
+  await group.getByRole('button', { name: 'Retry' }).click();
+  await page.getByText(/letters retry --at=\S+ send:a%2Fb@7/).waitFor();
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry' }).click();
+  await page.getByRole('dialog').waitFor({ state: 'hidden' });
+  assert.ok(retried.endsWith('/cluster/letters/-/retry?id=send%3Aa%252Fb&version=7'), retried);
 
   await page.route('**/cluster/sends/-?*', (route) =>
     route.fulfill({ json: { ...send, running: true } }),
@@ -113,6 +148,36 @@ flow('dead sends are read again at an equal count, and a running one stays', asy
   await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
   await page.getByText('sends discard --force --if-version=7').waitFor();
   assert.equal(await page.getByRole('dialog').getByRole('textbox').count(), 0);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.close();
+});
+
+flow('sends are filtered, and a repeated compensation names its saga', async ({ open, check }) => {
+  const page = await open('#/deliveries');
+  await page.route('**/cluster/nodes*', async (route) => {
+    const nodes = (await (await route.fetch()).json()) as Schemas['CatgaNodes'];
+    for (const { report } of nodes.nodes)
+      if (report?.jobs) report.jobs.backlogs = [{ command: 'refund', count: 2000, ageS: 180 }];
+    await route.fulfill({ json: nodes });
+  });
+  const compensatedSaga = { command: 'order.place', key: 'o-7' };
+  const due = new Date().toISOString();
+  await page.route('**/cluster/sends?byTime=true&command=refund*', (route) =>
+    route.fulfill({
+      json: { items: [{ name: 'a', command: 'refund', due, attempts: 0, compensatedSaga }] },
+    }),
+  );
+  await page
+    .getByRole('row', { name: /^refund 2,000 3 ?min/ })
+    .getByRole('link')
+    .click();
+  const row = page.getByRole('row', { name: 'Repeats a compensation of the saga order.place' });
+  const link = await row.getByRole('link', { name: 'o-7' }).getAttribute('href');
+  assert.equal(link, '#/sagas/run?command=order.place&key=o-7');
+  await check(page);
+
+  await page.getByLabel('Show the sends of').selectOption('order.place');
+  await page.getByText('No send of order.place is waiting').waitFor();
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await page.close();
 });
@@ -131,7 +196,7 @@ flow('an operator pauses the mails and resumes them', async ({ open, check, clus
   await check(page);
   await dialog.getByRole('button', { name: 'Pause' }).click();
   const overview = await open('#/');
-  await overview.getByRole('row', { name: /confirmations paused.*–/ }).waitFor();
+  await overview.getByRole('row', { name: /confirmations paused.*\d$/ }).waitFor();
   await overview.close();
   await page.setViewportSize({ width: 390, height: 800 });
   const buttons = await page

@@ -16,27 +16,47 @@ flow('a finding has its cause and leads to its remedy', async ({ open }) => {
   await page.waitForURL(/#\/sagas\?state=stuck$/);
 });
 
-flow('a route that fails is named with its release, above the requests', async ({ open }) => {
-  const page = await open('#/overview');
-  await page.route('**/cluster/nodes*', async (route) => {
-    const nodes = (await (await route.fetch()).json()) as Schemas['CatgaNodes'];
-    nodes.findings.unshift({
-      code: 'requests-failing',
-      node: 'node3',
-      parameters: { route: 'GET /orders/{id}', error: 'internal', release: '1.1' },
-      blocking: false,
-      sinceMs: nodes.nowMs,
+flow(
+  'a route that fails is named with its release, above the requests',
+  async ({ open, check }) => {
+    const page = await open('#/overview');
+    await page.route('**/cluster/nodes*', async (route) => {
+      const nodes = (await (await route.fetch()).json()) as Schemas['CatgaNodes'];
+      nodes.findings.unshift({
+        code: 'requests-failing',
+        node: 'node3',
+        parameters: { route: 'GET /orders/{id}', error: 'internal', release: '1.1' },
+        blocking: false,
+        sinceMs: nodes.nowMs,
+      });
+      await route.fulfill({ json: nodes });
     });
-    await route.fulfill({ json: nodes });
-  });
-  await page.getByRole('heading', { name: 'Server errors' }).waitFor();
-  if (process.platform === 'linux')
-    await page.getByRole('row', { name: /node1.*\d%.*\d MB/ }).waitFor();
-  const hasText = 'GET /orders/{id} fails with internal on node3 since the release 1.1';
-  await page.getByRole('listitem').filter({ hasText }).getByRole('link').click();
-  await page.waitForURL(/#\/performance\?list=failed$/);
-  await page.unrouteAll({ behavior: 'ignoreErrors' });
-});
+    await page.getByRole('heading', { name: 'Server errors' }).waitFor();
+    if (process.platform === 'linux')
+      await page.getByRole('row', { name: /node1.*\d%.*\d MB/ }).waitFor();
+    const hasText = 'GET /orders/{id} fails with internal on node3 since the release 1.1';
+    await page.route('**/cluster/slow?message=*', (route) => {
+      const message = new URL(route.request().url()).searchParams.get('message');
+      const failure = { message, atMs: Date.now(), durationMs: 1, fault: 'internal', stages: [] };
+      const locked = { ...failure, error: 'order 7 is locked', cause: 'order # is locked' };
+      const failed = [
+        { ...locked, node: 'node1', count: 30 },
+        { ...locked, node: 'node3', count: 12 },
+        { ...failure, node: 'node3', count: 1, error: 'no index', cause: 'no index' },
+      ];
+      const isAsked = message === 'GET /orders/{id}';
+      return route.fulfill({ json: { slow: [], failed: isAsked ? failed : [], missing: [] } });
+    });
+    await page.getByRole('listitem').filter({ hasText }).getByRole('link').click();
+    await page
+      .getByRole('heading', { name: '43 requests to GET /orders/{id} have failed' })
+      .waitFor();
+    await page.getByRole('row', { name: /order 7 is locked 42 node1 and node3/ }).waitFor();
+    await page.getByRole('row', { name: /no index 1 node3/ }).waitFor();
+    await check(page);
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+);
 
 flow('what arrives behind a dialog shows when it closes', async ({ open }) => {
   const page = await open('#/deliveries');

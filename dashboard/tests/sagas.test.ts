@@ -185,15 +185,16 @@ flow(
   },
 );
 
-flow('a search goes on from a stream to its saga, and knows names', async ({ open, cluster }) => {
+flow('a search goes on after other kinds of match, and knows names', async ({ open, cluster }) => {
   await stuck(cluster);
   const page = await open('#/find', { role: 'reader' });
   const find = (id: string) => page.evaluate(`location.hash = '#/find?q=${id}'`);
   const streams = [{ stream: 'order/1014', version: 1, event: 'order.placed' }];
-  await fakeFirstPage(page, streams);
+  await fakeFirstPage(page, streams, ['remind/1014']);
   await find('1014');
   await page.getByRole('link', { name: /Stuck.*o-1014/ }).waitFor();
   await page.getByRole('link', { name: 'order/1014' }).waitFor();
+  await page.getByRole('link', { name: 'remind/1014' }).waitFor();
   await find('order.place');
   await page.getByRole('link', { name: /order.place A command/ }).waitFor();
   await find('Vouchers');

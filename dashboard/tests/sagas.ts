@@ -40,12 +40,16 @@ export async function fakeLongRun(cluster: Cluster, page: Page): Promise<void> {
  * Puts a page with only `streams` before the next search. No search of `page` is complete: that depends on the speed
  * of the node, and would open its only match.
  */
-export async function fakeFirstPage(page: Page, streams: object[]): Promise<void> {
+export async function fakeFirstPage(
+  page: Page,
+  streams: object[],
+  sends: string[] = [],
+): Promise<void> {
   await page.route(/history\/find/, async (route) => {
     const url = route.request().url().replace('from=fake', 'from=');
     const found = (await (await route.fetch({ url })).json()) as Schemas['CatgaFoundIds'];
     await route.fulfill({ json: { ...found, complete: false } });
   });
-  const json = { streams, sagaItems: [], sends: [], events: [], examined: 9, next: 'fake' };
+  const json = { streams, sagaItems: [], sends, events: [], examined: 9, next: 'fake' };
   await page.route(/history\/find/, (route) => route.fulfill({ json }), { times: 1 });
 }

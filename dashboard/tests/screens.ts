@@ -11,6 +11,7 @@ export const SCREENS: Record<string, string> = {
   stream: '#/history?stream=order%2F1006',
   debugger: '#/debugger',
   performance: '#/performance',
+  routeFailures: '#/performance?route=POST%20%2Forders',
   catalog: '#/catalog',
   designer: '#/designer',
   designedSaga: '#/designer?saga=order.place-on-account',

@@ -8,10 +8,19 @@ use tokio::sync::watch;
 
 const BATCH: u64 = 500;
 
+/// The key of a saga is the number of its order. Among a million keys, 111,112 begin with this one.
+pub(super) const OLDEST_KEY: &str = "1";
+
+/// The number of the invoice of `order`. No saga has it as its key.
+pub(super) fn invoice_of(order: u64) -> u64 {
+    5_000_000 + order
+}
+
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "order.place")]
 struct Place {
     order: u64,
+    invoice: u64,
     customer: String,
     waits: bool,
 }
@@ -27,7 +36,8 @@ struct Shop(watch::Sender<u64>);
 impl Shop {
     async fn place_many(&self, cmd: PlaceMany, tx: &mut Tx) -> Answer<()> {
         for order in cmd.0 {
-            tx.send(order);
+            let key = order.order.to_string();
+            tx.send(order).key(key);
         }
         Ok(())
     }
@@ -49,8 +59,12 @@ impl Shop {
 pub(super) async fn filled(dir: &std::path::Path, count: u64, open: u64) -> anyhow::Result<Node> {
     let (charges, mut charged) = watch::channel(0);
     let node = Catga::builder().data_dir(dir).service(|_| Shop(charges)).start().await?;
-    let place =
-        |order| Place { order, customer: format!("c{order}@shop.test"), waits: order % open == 0 };
+    let place = |order| Place {
+        order,
+        invoice: invoice_of(order),
+        customer: format!("c{order}@shop.test"),
+        waits: order % open == 0,
+    };
     for sent in (0..count).step_by(BATCH as usize) {
         charged.wait_for(|done| done + 4 * BATCH >= sent).await?;
         node.send(PlaceMany((sent + 1..=sent + BATCH).map(place).collect())).await?;

@@ -1,8 +1,15 @@
+//! The port of the table of commands in the program's own database, from which an inbox takes rows.
+//!
+//! `options` has the delay, the name and the limit of a row. `postgres.sql` is the schema of the table in PostgreSQL.
+
+mod options;
+
 use std::time::Duration;
 
 use catga_host::BoxFuture;
 use futures_util::stream::BoxStream;
 
+pub use self::options::RowOptions;
 use crate::{BrokerMessage, Unavailable};
 
 /// The schema of the [`CommandTable`] in PostgreSQL. It is here so that a program without that driver can print it.
@@ -20,6 +27,8 @@ pub const POSTGRES_COMMANDS_SQL: &str = include_str!("command_table/postgres.sql
 ///    later rows of its key. They hold up no other row. A table may ignore this rule: such a row is then a dead letter.
 /// 4. *Lost commits.* If the database also has the journal, and is restored under a consumer, its rows end with an
 ///    error before any row of the restored database.
+/// 5. *Options.* A row with [options](RowOptions) is delivered only to a consumer that
+///    [takes them](Consumer::takes_options).
 pub trait CommandTable: Send + Sync {
     /// Makes one attempt to connect as `consumer`.
     fn rows<'a>(
@@ -39,6 +48,14 @@ pub trait CommandTable: Send + Sync {
         &'a self,
         _consumer: &'a Consumer,
     ) -> BoxFuture<'a, Result<Option<WaitingRows>, Unavailable>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Counts the committed rows of `consumer` that are not acknowledged; none if the table cannot count them.
+    fn backlog<'a>(
+        &'a self,
+        _consumer: &'a Consumer,
+    ) -> BoxFuture<'a, Result<Option<TableBacklog>, Unavailable>> {
         Box::pin(async { Ok(None) })
     }
 
@@ -75,6 +92,17 @@ pub struct Consumer {
     pub versions: Vec<(&'static str, u32)>,
     /// True if a row waits too when `versions` lacks its name.
     pub waits_for_others: bool,
+    /// True if it follows the [options](RowOptions) of a row.
+    pub takes_options: bool,
+}
+
+/// The rows that a [`Consumer`] has yet to take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TableBacklog {
+    /// How many they are.
+    pub rows: u64,
+    /// How long ago the oldest was sent. None if there is no row, or if the table does not know.
+    pub age: Option<Duration>,
 }
 
 /// The rows with one name and version that wait for another release.
@@ -107,6 +135,19 @@ impl CommandRow {
     pub const VERSION: &str = "catgaversion";
     /// The attribute with the principal of the command.
     pub const PRINCIPAL: &str = "catgaprincipal";
+    /// The attribute with the [`RowOptions`], as JSON. A row without options lacks it.
+    pub const OPTIONS: &str = "catgaoptions";
+
+    /// The texts that set the order of the row `message`: its key, and the name of its send. Rows that share one are
+    /// taken in order. For the name, that ensures that the later row replaces the earlier one.
+    pub fn order_keys(message: &BrokerMessage) -> Vec<String> {
+        let options =
+            message.attribute(Self::OPTIONS).and_then(|json| RowOptions::parse(json).ok());
+        let mut keys = Vec::from_iter(message.key.clone());
+        keys.extend(options.and_then(|options| options.named));
+        keys.dedup();
+        keys
+    }
 }
 
 catga_host::debug_fields!(CommandRow { message, .. });

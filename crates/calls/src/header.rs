@@ -28,6 +28,8 @@ pub const PRINCIPAL: &str = "Catga-Principal";
 pub const TENANT: &str = "Catga-Tenant";
 /// Marks a job, and has the wall time before its first attempt, in milliseconds.
 pub const JOB_SINCE: &str = "Catga-Job-Since";
+/// How many attempts at a job have failed, if any have.
+pub const FAILED_ATTEMPTS: &str = "Catga-Failed-Attempts";
 /// Makes the request of a job a withdrawal.
 pub const WITHDRAW: &str = "Catga-Withdraw";
 /// Lets the callee answer a job as soon as its saga has begun.

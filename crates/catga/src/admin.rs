@@ -2,7 +2,7 @@
 //! of dead letters, sagas and sends.
 
 pub use catga_runtime::{
-    Backup, BackupError, Backups, ClusterChanges, ClusterView, DeadLetter, Listing,
-    MembershipChange, MembershipError, Pausable, Pause, Pauses, People, SagaAnswer, SagaHandle,
-    Sagas, Sends,
+    Backup, BackupError, Backups, ClusterChanges, ClusterView, DeadLetter, Letter, LetterGroup,
+    LetterKind, Letters, Listing, MembershipChange, MembershipError, Pausable, Pause, Pauses,
+    People, SagaAnswer, SagaHandle, Sagas, Sends,
 };

@@ -13,8 +13,8 @@ pub use catga_broker::POSTGRES_COMMANDS_SQL;
 pub use catga_broker::{
     Acknowledge, Binding, Bookmark, BrokerMessage, CommandRow, CommandRows, CommandTable, Consumer,
     Deliveries, Destination, Divergence, Entries, Entry, MemoryBroker, MemoryQueue, MemoryTopic,
-    PublishError, Publisher, Queue, Reading, Readings, Source, Starts, Topic, Unavailable,
-    WaitingRows, bytes_of, entries_of, first_bookmark, text_of,
+    PublishError, Publisher, Queue, Reading, Readings, RowOptions, Source, Starts, TableBacklog,
+    Topic, Unavailable, WaitingRows, bytes_of, entries_of, first_bookmark, text_of,
 };
 pub use catga_host::BoxFuture;
 #[cfg(feature = "kafka")]
@@ -24,7 +24,7 @@ pub use catga_nats::{
     JetStream, JetStreamConsumer, JetStreamStream, JetStreamSubject, NatsOptions,
 };
 #[cfg(feature = "postgres")]
-pub use catga_postgres::PostgresCommands;
+pub use catga_postgres::{PostgresCommands, SentRow};
 #[cfg(feature = "rabbitmq")]
 pub use catga_rabbitmq::{RabbitExchange, RabbitMq, RabbitQueue};
 pub use catga_runtime::{EventSet, Inbox, MapError, Outbox};

@@ -66,7 +66,8 @@
 //! | `config` | settings from `catga.toml` and the environment |
 //! | `http` | routes from messages, authentication, and the server that `serve` runs |
 //! | [`history`] | reads of past events and states |
-//! | [`resilience`] | retries, circuit breakers and rate limits for the calls of an [`Outside`] system |
+//! | [`resilience`] | the [`Retry`](resilience::Retry) of background work; circuit breakers and rate limits for an [`Outside`] system |
+//! | [`failures`] | the events that say that a delivery or a send has failed for good |
 //! | [`applications`] | imports and exports, for services that are deployed on their own |
 //! | [`bridges`] | outboxes and inboxes for message brokers |
 //! | [`status`] | what a node reports about itself, its cluster and its work |
@@ -130,6 +131,7 @@ pub mod bridges;
 pub mod config;
 #[cfg(feature = "enrolment")]
 pub mod enrolment;
+pub mod failures;
 pub mod history;
 #[cfg(feature = "logging")]
 pub mod logging;
@@ -213,8 +215,8 @@ pub use catga_macros::{
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, Sending,
-    SingletonResult, StartError, StartFault, States, Wiring,
+    Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
+    Sending, SingletonResult, StartError, StartFault, States, Wiring,
 };
 
 // Old paths, which keep existing programs compiling. Every hidden re-export of the root is one of these. Guides and

@@ -71,9 +71,10 @@ pub enum Command {
         #[command(subcommand)]
         command: Option<PassesCommand>,
     },
-    /// Show, retry and discard the dead letters of a subscriber: the events that it could not process.
+    /// Count, list, retry and discard the dead letters of subscribers, bridges, tables and sends.
     Letters {
-        /// The name of the subscriber.
+        /// One subscriber or table, as in earlier releases. Prefer `--source` after the command.
+        #[arg(default_value = "", hide_default_value = true, value_name = "NAME")]
         subscriber: String,
         /// The address of any node of the cluster. Of a list, the first that answers [env: CATGA_AT].
         #[arg(long, global = true, default_value_t = crate::node::default_at())]
@@ -81,7 +82,7 @@ pub enum Command {
         /// The format of the result.
         #[command(flatten)]
         output: Output,
-        /// What to do; the default is to count the dead letters by cause.
+        /// What to do; the default is to count the dead letters by source and cause.
         #[command(subcommand)]
         command: Option<LettersCommand>,
     },

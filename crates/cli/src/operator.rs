@@ -65,7 +65,18 @@ impl Target {
 
     /// Prints the page at `path`, whose items are `what`.
     pub(crate) async fn list(&self, path: &str, what: &str, columns: &[&str]) -> Done {
-        let json = self.connect().await?.get(path).await?;
+        self.list_at(self.connect().await?, path, what, columns).await
+    }
+
+    /// As [`list`](Self::list), from the node that the command has asked before.
+    pub(crate) async fn list_at(
+        &self,
+        mut api: NodeApi,
+        path: &str,
+        what: &str,
+        columns: &[&str],
+    ) -> Done {
+        let json = api.get(path).await?;
         let items = json["items"].as_array().ok_or("the response has no list of items")?;
         self.output.write(&json, || {
             if items.is_empty() {

@@ -86,7 +86,7 @@ fn table(list: &Value, nodes: &Value) -> String {
         row["state"] = finding.map_or("not-on-this-node".into(), |it| it["code"].clone());
         row["error"] = finding.map(|it| it["message"].clone()).into();
     }
-    let columns = "name each state behind deadLetters waiting deferred pausedAt error";
+    let columns = "name each state behind deadLetters waiting deferred pausedAt error backlogAgeS";
     let columns = Vec::from_iter(columns.split(' '));
     if rows.is_empty() { "no subscribers".to_owned() } else { table_of(&rows, &columns) }
 }

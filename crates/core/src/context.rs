@@ -56,9 +56,26 @@ pub struct Context {
     /// the call begins.
     #[doc(hidden)]
     pub job: JobHandle,
+    /// How many attempts at the delivery, message, send or step have failed before this one.
+    #[doc(hidden)]
+    pub failed_attempts: u32,
 }
 
 impl Context {
+    /// The number of the attempt, from 1, in a subscriber and in the handler of a send, a step or an inbox's message.
+    /// It is 1 in a direct call.
+    ///
+    /// Only the failures that count against the [`Retry`](crate::Retry) raise it. So an attempt can have the same
+    /// number as the one before it, as after a crash or a conflict.
+    ///
+    /// ```
+    /// # use catga::Context;
+    /// let server = if Context::current().attempt() < 3 { "mail.example" } else { "backup.example" };
+    /// ```
+    pub fn attempt(&self) -> u32 {
+        self.failed_attempts.saturating_add(1)
+    }
+
     /// The caller that scopes the idempotency key of this call; none if all callers share the key.
     ///
     /// It is the principal, or the [`qualified_principal`](Self::qualified_principal) for a caller that a server has

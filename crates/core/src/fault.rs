@@ -54,7 +54,7 @@ pub enum FaultReason {
     Io,
     /// A single node was given the data directory of a member of a cluster.
     DataOfCluster,
-    /// A guard is at its limit of rate or concurrency, so the call must wait for its turn.
+    /// A guard or the node itself is at one of its limits, so the call must wait for its turn.
     Queued,
     /// The handler of another application is still running.
     CalleeAtWork,
@@ -308,6 +308,14 @@ impl Fault {
     /// The time after which a retry may succeed, if it is known.
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
+    }
+
+    /// The fault of a node that has no room for a call. Its reason tells it from an `overloaded` that a handler returns,
+    /// so that it uses up no attempt of a [`Retry`](crate::Retry).
+    #[doc(hidden)]
+    #[cold]
+    pub fn no_room(message: impl Into<String>) -> Self {
+        Self::new(FaultCode::Overloaded, message.into()).with_reason(FaultReason::Queued)
     }
 
     /// Sets the reason.

@@ -118,5 +118,6 @@ pub use table::{
 pub use tx::read_state;
 pub use tx::{
     AggregateSlice, AggregateState, AggregateType, Due, IndexName, Loaded, Opened, SendOptions,
-    Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx, new_event,
+    SendPolicy, Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx,
+    new_event,
 };

@@ -9,6 +9,7 @@ mod loaded;
 mod opened;
 mod person;
 mod send;
+mod send_policy;
 mod small_map;
 mod source;
 mod staged;
@@ -26,6 +27,7 @@ pub use self::loaded::Loaded;
 pub use self::opened::Opened;
 pub use self::person::StagedPerson;
 pub use self::send::{SendOptions, StagedSend};
+pub use self::send_policy::SendPolicy;
 use self::source::RecordedAggregate;
 pub use self::source::{
     AggregateSlice, AggregateState, AggregateType, Source, StreamSlice, read_state,

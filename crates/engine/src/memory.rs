@@ -26,6 +26,12 @@ impl MemoryState {
         self.streams.iter()
     }
 
+    /// A state with only the streams of this one. It is cheap, since both share the tables that neither changes.
+    #[must_use]
+    pub fn copy_of_streams(&self) -> Self {
+        Self { streams: self.streams.clone(), ..Self::default() }
+    }
+
     /// Every record, in no particular order.
     pub fn records(&self) -> impl Iterator<Item = (&StreamName, &RecordHead)> {
         self.records.iter()

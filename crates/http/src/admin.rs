@@ -14,6 +14,7 @@ pub(crate) mod health;
 mod history;
 mod incident;
 mod leases;
+mod letters;
 mod monitoring;
 mod operator;
 pub(crate) mod page;
@@ -173,6 +174,7 @@ static UNRESERVED: &[&[AdminRoute]] = &[
     applications::ROUTES,
     designer::ROUTES,
     leases::ROUTES,
+    letters::ROUTES,
     resume::ROUTES,
 ];
 

@@ -193,6 +193,8 @@ failpoints! {
     OutdatedViewCopy = "outdated-view-copy",
     /// A backup in a bucket lists no erased people.
     BucketWithoutErasures = "bucket-without-erasures",
+    /// The failure event of a send is recorded in a second effect, after its dead letter.
+    FailureEventApart = "failure-event-apart",
 }
 
 impl Failpoint {

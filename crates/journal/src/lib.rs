@@ -47,7 +47,7 @@ pub use port::pieces::{
 };
 pub use port::recorded_outcome::RecordedOutcome;
 pub use port::records::{RecordPage, RecordWatch};
-pub use port::search::Search;
+pub use port::search::{Search, StreamPattern, WordsOf};
 pub use port::status::{CheckpointStatus, EngineVersions};
 pub use port::watermark::{Reached, Watermark};
 pub use replica::{

@@ -44,6 +44,7 @@ mod stream_landmarks;
 mod stream_pages;
 mod summarizer;
 mod sweeper;
+mod word_summaries;
 
 use std::fmt;
 use std::future::poll_fn;

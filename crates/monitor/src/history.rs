@@ -6,6 +6,7 @@
 
 mod cause_tree;
 mod find;
+mod find_cursor;
 mod job;
 mod placement;
 mod streams;

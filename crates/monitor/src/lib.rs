@@ -24,7 +24,7 @@ pub use history::{
 pub use monitor::{Monitor, ServerFacts};
 pub use nodes::{
     Build, ClusterNodes, ClusterReport, ClusterState, Jobs, Member, NodeFinding, NodeReport,
-    Reader, SagaCount, System, ViewerFinding, ViewerNodes,
+    Reader, SagaCount, SendBacklog, System, ViewerFinding, ViewerNodes,
 };
 pub use performance::{AdviceList, ClusterPerformance, HotStreams, LastProfile, SlowCommands};
 pub use requests::FailedRequest;

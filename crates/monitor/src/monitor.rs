@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::FailedRequest;
 use crate::nodes::{self, ClusterNodes, NodesCache};
 use crate::recorder::Recorder;
+use crate::requests::causes::Causes;
 use crate::series::{self, ClusterSeries, SeriesQuery};
 
 /// The most members that get a question.
@@ -89,7 +90,8 @@ impl Monitor {
 
     /// Notes why a request to `route` has failed.
     pub fn note_failure(&self, route: &str, failed: FailedRequest) {
-        self.recorder().requests.lock().note(self.node(), route, failed);
+        let cause_hash = Causes::hash_of(&failed);
+        self.recorder().requests.lock().note(self.node(), route, failed, cause_hash);
     }
 
     pub(crate) fn recorder(&self) -> &Recorder {

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::finding::{NodeFinding, ViewerFinding};
 pub(crate) use self::report::SAGA_STATES;
-pub use self::report::{Build, Jobs, NodeReport, Reader, SagaCount, System};
+pub use self::report::{Build, Jobs, NodeReport, Reader, SagaCount, SendBacklog, System};
 use crate::Monitor;
 use crate::answers::{MissingReason, clock_offset_ms, fit, on_own_clock};
 use crate::changes::Seen;
@@ -153,6 +153,7 @@ pub(crate) fn own_answer(recorder: &Recorder) -> NodeAnswer {
     let (whole, mut left) = (QUESTION.bytes_max - FRAME_BYTES, QUESTION.bytes_max / 4);
     let rest = whole - left;
     let mut omitted = report.jobs.as_mut().map_or(0, |jobs| fit(&mut jobs.sagas, &mut left));
+    omitted += report.jobs.as_mut().map_or(0, |jobs| fit(&mut jobs.backlogs, &mut left));
     omitted += fit(&mut report.systems, &mut left);
     left += rest;
     omitted += fit(&mut findings, &mut left) + fit(&mut report.readers, &mut left);

@@ -1,5 +1,6 @@
 //! What the callers of a node get. It owns the health of each route: counts and failures go in, and findings come out.
 
+pub(crate) mod causes;
 pub(crate) mod route_health;
 
 use std::collections::VecDeque;
@@ -79,15 +80,23 @@ impl Requests {
         true
     }
 
-    pub(crate) fn note(&mut self, node: &Node, route: &str, mut failed: FailedRequest) {
+    pub(crate) fn note(
+        &mut self,
+        node: &Node,
+        route: &str,
+        mut failed: FailedRequest,
+        cause_hash: u64,
+    ) {
         let began = node.host().now().saturating_sub(failed.took);
         let since = self.offsets.iter().find(|it| it.0 <= began).map_or(Offset::ZERO, |it| it.1);
         let Some(health) = self.route(route) else { return };
         health.failed += if failed.code == "499" { CALLER_LEFT_WEIGHT } else { 1.0 };
+        let keep_text = |text: &str| Performance::of(node).kept_error(since, text);
+        health.causes.count(&failed, cause_hash, &keep_text);
         // A flood must not add to an overload, and errors that alternate must not renew the finding.
         let pause_ms = |last: &FailedRequest| if last.code == failed.code { 1000 } else { 10_000 };
         if health.last.as_ref().is_none_or(|it| failed.at_ms.abs_diff(it.at_ms) >= pause_ms(it)) {
-            failed.text = failed.text.map(|text| Performance::of(node).kept_error(since, &text));
+            failed.text = failed.text.as_deref().map(keep_text);
             health.last = Some(failed);
         }
     }

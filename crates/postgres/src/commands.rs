@@ -1,6 +1,8 @@
 //! Owns the table `catga.commands` as the source of an inbox. Committed rows come out, and acknowledgements go in.
 
+mod backlog;
 mod poller;
+mod sent;
 mod table;
 mod waiting;
 pub(crate) mod write_back;
@@ -11,12 +13,13 @@ use std::time::Duration;
 
 use catga_broker::{
     CommandRow, CommandRows, CommandTable, Consumer, Deliveries, Delivery, Queue, Source,
-    Unavailable, WaitingRows,
+    TableBacklog, Unavailable, WaitingRows,
 };
 use catga_host::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
 
 use self::poller::Poller;
+pub use self::sent::SentRow;
 use self::table::Table;
 use crate::Postgres;
 
@@ -62,6 +65,13 @@ impl CommandTable for PostgresCommands {
         consumer: &'a Consumer,
     ) -> BoxFuture<'a, Result<Option<WaitingRows>, Unavailable>> {
         Box::pin(async move { Table::connect(self, consumer).await?.waiting().await })
+    }
+
+    fn backlog<'a>(
+        &'a self,
+        consumer: &'a Consumer,
+    ) -> BoxFuture<'a, Result<Option<TableBacklog>, Unavailable>> {
+        Box::pin(async move { Table::connect(self, consumer).await?.backlog().await.map(Some) })
     }
 
     fn has_row<'a>(

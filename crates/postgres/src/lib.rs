@@ -17,5 +17,5 @@ mod log;
 mod tables;
 
 pub use backend::Postgres;
-pub use commands::PostgresCommands;
+pub use commands::{PostgresCommands, SentRow};
 pub use log::registry::{Registration, Registry};

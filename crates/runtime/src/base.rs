@@ -21,6 +21,7 @@ pub(crate) mod copied_streams;
 pub(crate) mod dead_letter;
 pub(crate) mod error_cause;
 pub(crate) mod error_texts;
+pub(crate) mod failure_events;
 pub(crate) mod findings;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;

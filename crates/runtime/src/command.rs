@@ -93,6 +93,8 @@ pub(crate) struct Commands {
     pub(crate) node: Arc<NodeContext>,
     /// Counts the sends that are waiting to run, to enforce `limits.sends`.
     pub(crate) sends: Arc<SendCount>,
+    /// The names of the failure events that the subscribers of this program take. Set before any of them starts.
+    pub(crate) taken_failures: OnceLock<Vec<&'static str>>,
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) forwarder: Arc<Forwarder>,
@@ -177,6 +179,7 @@ impl Commands {
             }),
             node,
             sends,
+            taken_failures: OnceLock::new(),
             balancer,
             forwarder,
             ids,

@@ -33,9 +33,10 @@ pub use applications::{
 };
 #[doc(hidden)]
 pub use base::dead_letter::DeadLetter;
+pub use base::failure_events::{DeliveryFailed, SendFailed, SendFailure};
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
-pub use base::payload_json::{payload_json, payload_json_in};
+pub use base::payload_json::{payload_json, payload_json_in, payload_json_in_hex};
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::search_text::SearchText;
 pub use base::start_error::{StartError, StartFault};
@@ -83,6 +84,7 @@ pub use node::cluster_view::ClusterView;
 pub use node::health::Health;
 #[doc(hidden)]
 pub use node::inventory::{DeclaredEvent, DeclaredRequest, Inventory};
+pub use node::letters::{Letter, LetterGroup, LetterKind, Letters};
 pub use node::modules::ModuleStatus;
 #[doc(hidden)]
 pub use node::pass_records::{PassRecord, PassRecords};
@@ -114,7 +116,7 @@ pub use sagas::{
 };
 pub use scheduler::listing::Listing;
 pub use sends::schedules::{Missed, Schedule, ScheduleStatus};
-pub use sends::{SendStatus, Sends};
+pub use sends::{SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]

@@ -16,7 +16,7 @@
 //!
 //! What operators see and do:
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
-//! - [`subscribers`] manages subscribers and dead letters, and [`pauses`] pauses background work.
+//! - [`subscribers`] manages subscribers, [`letters`] manages dead letters, and [`pauses`] pauses background work.
 //! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
 //!
 //! What the HTTP server and the peers use:
@@ -38,6 +38,7 @@ mod handle;
 pub(crate) mod health;
 pub(crate) mod inventory;
 mod jobs;
+pub(crate) mod letters;
 pub(crate) mod metrics;
 pub(crate) mod modules;
 mod parts;

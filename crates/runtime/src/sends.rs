@@ -8,8 +8,9 @@
 //! | no record | a transaction, a schedule or a saga makes the send | waiting |
 //! | waiting | its time comes, or an operator runs it now | due |
 //! | due | the handler replies or rejects, or the command's saga begins | no record |
-//! | due | the attempt is postponed, or fails within `limits.retry_period` | waiting |
-//! | due | the attempt fails permanently, or fails after that period | dead letter |
+//! | due | the attempt is postponed, or fails and may be repeated | waiting |
+//! | due | the attempt fails permanently, or was the last one | dead letter |
+//! | due | the send has expired | no record |
 //! | dead letter | an operator retries it | due |
 //! | any | a transaction makes another send with the same name | waiting, as the new send |
 //! | any | `tx.unsend` removes it, or an operator discards it | no record |
@@ -21,8 +22,10 @@
 //!
 //! - [`record`] has the record of a send. [`stored`] reads it together with the send's failed attempts, which a send
 //!   with a large payload keeps in a second record.
+//! - [`policy`] has the options that a program may give a send, such as its retries.
 //! - [`staging`] turns the sends of a transaction into records.
 //! - [`job`] registers sends with the scheduler, and [`runtime`] has the state that all sends share on a node.
+//! - [`backlog`] has the metrics of the sends that are due.
 //! - [`worker`] makes an attempt at a due send, and records the result.
 //! - [`saga_start`] begins the saga of a send, and [`remote`] passes a send to another application.
 //! - [`handle`] has [`Sends`], with which an operator lists, retries and discards sends.
@@ -30,6 +33,7 @@
 //! Features that are built on sends:
 //!
 //! - [`schedules`] makes a send at each time of a cron expression.
+//! - [`kept_status`] keeps the result of a send after its end, and [`state`] returns it to the program.
 //! - [`concurrency`] limits how many sends with the same key run at once.
 //!
 //! What other parts of the node need from sends:
@@ -39,19 +43,23 @@
 //! - [`module_move`] changes a send when its module moves to another application.
 //! - [`part`] adds overdue schedules to the health of the node.
 
+mod backlog;
 pub(crate) mod concurrency;
 mod for_sagas;
 mod handle;
 mod job;
+pub(crate) mod kept_status;
 pub(crate) mod module_move;
 pub(crate) mod of_shard;
 mod part;
+mod policy;
 mod record;
 mod remote;
 mod runtime;
 mod saga_start;
 pub(crate) mod schedules;
 mod staging;
+mod state;
 pub(crate) mod stored;
 mod worker;
 
@@ -60,3 +68,4 @@ pub(crate) use self::job::SendJob;
 pub(crate) use self::record::{PREFIX, SendRecord, key};
 pub(crate) use self::runtime::SendRuntime;
 pub(crate) use self::staging::stage;
+pub use self::state::SendState;

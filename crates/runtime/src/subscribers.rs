@@ -48,9 +48,11 @@
 //! - [`each_node`] delivers the events of subscribers with `each = "node"`.
 //! - [`renames`] keeps the progress when a release renames, joins or removes subscribers.
 //! - [`bridges`] connects to other systems: an outbox publishes events, and an inbox turns messages into commands.
+//! - [`backlog`] finds out how long the oldest event of each subscriber has waited.
 //! - [`part`] connects the subscribers to the health of the node, and to the phases of its shutdown.
 //! - [`shutdown`] stops the subscribers when the node *drains*, which means that it shuts down gracefully.
 
+mod backlog;
 pub(crate) mod bridges;
 pub(crate) mod cursors;
 pub(crate) mod dead_letters;
@@ -70,6 +72,7 @@ pub(crate) use self::cursors::durable_offset::{
 };
 pub use self::cursors::reader::{Delivered, EventReader};
 pub(crate) use self::dead_letters::admin::SubscriberAdmin;
+pub(crate) use self::dead_letters::wanted::is_failure_wanted;
 pub(crate) use self::delivery::ephemeral::TimeLimited;
 pub(crate) use self::delivery::interruption::apply_pauses;
 pub use self::each_node::cursor_store::CursorStore;

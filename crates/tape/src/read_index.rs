@@ -70,7 +70,7 @@ async fn confirm(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
 pub(crate) async fn confirm_here(shared: &TapeShared) -> Result<LogIndex, Fault> {
     let Ok(_permit) = Arc::clone(&shared.read_permits).try_acquire_owned() else {
         let message = "too many reads wait for the log; retry later";
-        return Err(Fault::new(FaultCode::Overloaded, message));
+        return Err(Fault::no_room(message));
     };
     let (reply, index) = oneshot::channel();
     // A driver that has stopped drops the read.

@@ -285,6 +285,15 @@ export interface components {
          * @enum {string}
          */
         CatgaClusterState: "serving" | "no-leader" | "no-quorum" | "unavailable";
+        /** @description The saga whose compensation a send repeats. */
+        CatgaCompensatedSaga: {
+            /** @description The name of its command. */
+            command: string;
+            /** @description Its key. A viewer does not get it. */
+            key?: string | null;
+            /** @description The caller to whom the key belongs. A viewer does not get it. */
+            principal?: string | null;
+        };
         /** @description Background work that has recorded an effect on behalf of its principal. */
         CatgaEffectJob: {
             /** @description `timer`, `send`, `schedule`, `subscriber`, `step`, `compensation`, `saga` or `follow-up`. */
@@ -331,7 +340,10 @@ export interface components {
             /** @description The position of the effect with this message id, or the id itself if it is a position. */
             position: string | null;
             sagaItems: components["schemas"]["CatgaSagaItem"][];
-            /** @description The sagas with this key, caller or value. The first page begins with open ones, which later pages may repeat. */
+            /**
+             * @description The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
+             *     ones. Later pages may repeat them.
+             */
             sagas: components["schemas"]["CatgaNamedSaga"][];
             /** @description The sends that have not run, with this id in their names or values. */
             sends: string[];
@@ -373,6 +385,8 @@ export interface components {
         };
         /** @description The open jobs of a cluster, as they were last counted. */
         CatgaJobs: {
+            /** @description The commands with sends that are due, the oldest first. A node with an older build reports none. */
+            backlogs?: components["schemas"]["CatgaSendBacklog"][];
             /**
              * Format: int64
              * @description The sends that are dead letters.
@@ -410,6 +424,79 @@ export interface components {
             /** @description In the order of their names. */
             items: components["schemas"]["CatgaLease"][];
             /** @description Where the next page begins; null after the last. */
+            next?: string | null;
+        };
+        /** @description Work that has failed for good. */
+        CatgaLetter: {
+            /** @description The time of the last attempt; null if it is not known. */
+            at?: string | null;
+            /**
+             * Format: int64
+             * @description The number of attempts.
+             */
+            attempts: number;
+            /** @description The error without numbers, ids and quoted parts. A viewer does not get it. */
+            cause?: string | null;
+            /** @description The last error. A viewer does not get it. */
+            error?: string | null;
+            /** @description True if a retry would wait, since its source is paused or this node holds its jobs. */
+            held: boolean;
+            /** @description Its id. A viewer does not get that of a send. */
+            id?: string | null;
+            /** @description `subscriber`, `outbox`, `inbox`, `table` or `send`. */
+            kind: string;
+            /** @description The name of the event or the command that has failed. */
+            message: string;
+            /** @description True if an attempt may be running. */
+            running: boolean;
+            /** @description The name of its subscriber, bridge, table or command. */
+            source: string;
+            /** @description The stream of the event. A viewer does not get it. */
+            stream?: string | null;
+            /**
+             * Format: int64
+             * @description Changes when it fails again, or another dead send takes its name. A viewer does not get it.
+             */
+            version?: number | null;
+            /**
+             * Format: int64
+             * @description The number of later events that wait behind it.
+             */
+            waiting: number;
+        };
+        /** @description The dead letters of one source that have the same cause. */
+        CatgaLetterGroup: {
+            /** @description Their cause; null for all further causes of the source, after 1,000 groups. */
+            cause?: string | null;
+            /**
+             * Format: int64
+             * @description Their number.
+             */
+            count: number;
+            /** @description The earliest of their last attempts. */
+            first?: string | null;
+            /** @description Their kind. */
+            kind: string;
+            /** @description The latest of their last attempts. */
+            last?: string | null;
+            /** @description The name of their subscriber, bridge, table or command. */
+            source: string;
+            /**
+             * Format: int64
+             * @description The number of later events that wait behind them.
+             */
+            waiting: number;
+        };
+        /** @description The dead letters, counted by source and cause. */
+        CatgaLetterGroups: {
+            /** @description The largest first. */
+            items: components["schemas"]["CatgaLetterGroup"][];
+        };
+        /** @description A page of dead letters. */
+        CatgaLetters: {
+            /** @description Those of subscribers and bridges, then of tables, then of sends. */
+            items: components["schemas"]["CatgaLetter"][];
+            /** @description Where the next page begins; null after the last. A viewer gets no page that begins at a send. */
             next?: string | null;
         };
         /** @description One member of a cluster. */
@@ -677,6 +764,11 @@ export interface components {
         };
         /** @description A reader of events on one node. */
         CatgaReader: {
+            /**
+             * Format: int64
+             * @description How long the oldest event or row of a subscriber or a bridge has waited; null if none waits, or it is unknown.
+             */
+            backlogAgeS?: number | null;
             /**
              * Format: int64
              * @description The effects that it has not processed.
@@ -961,6 +1053,7 @@ export interface components {
             cause?: string | null;
             /** @description The name of its command. */
             command: string;
+            compensatedSaga?: components["schemas"]["CatgaCompensatedSaga"] | null;
             /** @description When the next attempt is due; null for a dead letter. */
             due: string | null;
             /** @description The error of the last of them. A viewer does not get it. */
@@ -977,9 +1070,24 @@ export interface components {
              */
             version?: number;
         };
+        /** @description The sends of one command that are due and have not ended, also if they are paused. */
+        CatgaSendBacklog: {
+            /**
+             * Format: int64
+             * @description How long the oldest has been due.
+             */
+            ageS: number;
+            /** @description The name of the command. */
+            command: string;
+            /**
+             * Format: int64
+             * @description Their number.
+             */
+            count: number;
+        };
         /** @description A page of the sends that have not run. */
         CatgaSends: {
-            /** @description In the order of their names. */
+            /** @description In the order of their names, or of their times with `byTime`. */
             items: components["schemas"]["CatgaSend"][];
             /** @description Where the next page begins; null after the last. A viewer gets only the first page. */
             next?: string | null;
@@ -1019,6 +1127,8 @@ export interface components {
             values: (number | null)[];
         };
         CatgaSlowCommand: components["schemas"]["CatgaSlowSummary"] & {
+            /** @description For a route, that text without numbers, ids and quoted parts. */
+            cause?: string | null;
             /** @description The text of its fault. */
             error?: string | null;
             messageId?: string | null;
@@ -1028,7 +1138,7 @@ export interface components {
         };
         /** @description The last slow and the last failed commands, newest first. A command is listed by the node that it was sent to. */
         CatgaSlowCommands: components["schemas"]["CatgaSlowTotals"] & {
-            /** @description Those that ended in a fault, and the last failure of each route. A rejection is no fault. */
+            /** @description Those that ended in a fault, and the last failure of each route for each cause. A rejection is no fault. */
             failed: components["schemas"]["CatgaSlowCommand"][];
             slow: components["schemas"]["CatgaSlowCommand"][];
         };
@@ -1044,6 +1154,11 @@ export interface components {
              * @description The time of its answer, on the clock of its node.
              */
             atMs: number;
+            /**
+             * Format: int64
+             * @description For a route, the requests that have failed for this cause since the node has started.
+             */
+            count?: number | null;
             /** Format: double */
             durationMs: number;
             /** @description The code of its fault. */
@@ -1118,6 +1233,11 @@ export interface components {
         };
         /** @description A subscriber or a bridge. Its numbers are null unless this node delivers its events. */
         CatgaSubscriber: {
+            /**
+             * Format: int64
+             * @description The seconds for which its oldest event or row has waited; null if none waits, or if that is unknown.
+             */
+            backlogAgeS?: number | null;
             /**
              * Format: int64
              * @description The effects after its cursor.

@@ -30,7 +30,7 @@ const REFUND: &str = "update shop.accounts a set cents = a.cents + o.cents from 
     where id = $1 and a.customer = o.customer";
 
 /// Reserves the stock of an order, and charges its customer.
-#[derive(Debug, Command, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, Command, Serialize, Deserialize)]
 #[command(name = "order.fulfil", error = OrderError)]
 pub struct Fulfil {
     /// The id of the order's row in `shop.orders`.

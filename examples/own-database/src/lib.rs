@@ -16,4 +16,5 @@ mod server;
 mod guide {}
 
 pub use self::fulfilment::{Fulfil, OrderError, Shop};
-pub use self::server::serve;
+pub use self::orders::{NewOrder, insert_order};
+pub use self::server::{migrate, serve};

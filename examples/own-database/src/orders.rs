@@ -20,11 +20,14 @@ pub(crate) struct App {
 }
 
 /// The body of `POST /orders`.
-#[derive(Deserialize)]
-pub(crate) struct NewOrder {
-    customer: String,
-    product: String,
-    quantity: i32,
+#[derive(Debug, Deserialize)]
+pub struct NewOrder {
+    /// The account that pays.
+    pub customer: String,
+    /// The name of the product.
+    pub product: String,
+    /// How many of it the customer wants.
+    pub quantity: i32,
 }
 
 /// The errors that a client sees. Their messages leave out the causes, which may quote the database.
@@ -44,12 +47,22 @@ pub(crate) enum ApiError {
     Catga(Fault),
 }
 
-/// Inserts an order, and begins its saga in the same transaction.
+/// Places an order, and returns its id.
 pub(crate) async fn place(
     State(app): State<App>,
     Json(new_order): Json<NewOrder>,
 ) -> Result<Json<Value>, ApiError> {
-    let mut db = app.pool.begin().await?;
+    let order = insert_order(&app.pool, new_order).await?.ok_or(ApiError::Invalid)?;
+    tracing::info!(order, "an order was placed");
+    Ok(Json(json!({ "id": order })))
+}
+
+/// Inserts an order, and begins its saga in the same transaction. Returns its id, or `None` if the order is invalid.
+///
+/// # Errors
+/// When the database fails.
+pub async fn insert_order(pool: &PgPool, new_order: NewOrder) -> sqlx::Result<Option<i64>> {
+    let mut db = pool.begin().await?;
     let insert = "insert into shop.orders (customer, product, quantity, cents)
         select customer, name, $3, $3 * products.cents from shop.accounts, shop.products
         where customer = $1 and name = $2 and $3 > 0 returning id";
@@ -58,8 +71,8 @@ pub(crate) async fn place(
         .bind(new_order.product)
         .bind(new_order.quantity)
         .fetch_optional(&mut *db)
-        .await?
-        .ok_or(ApiError::Invalid)?;
+        .await?;
+    let Some(order) = order else { return Ok(None) };
 
     // The saga begins if and only if this transaction commits. The arguments are the name of the command, the key of
     // the saga, and the command as JSON.
@@ -70,9 +83,7 @@ pub(crate) async fn place(
         .execute(&mut *db)
         .await?;
     db.commit().await?;
-
-    tracing::info!(order, "an order was placed");
-    Ok(Json(json!({ "id": order })))
+    Ok(Some(order))
 }
 
 /// Returns the state of an order from the shop's table, which the saga updates.

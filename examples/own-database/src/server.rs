@@ -87,7 +87,10 @@ pub async fn serve(url: &str, port: u16, data_dir: PathBuf) -> Result<()> {
 }
 
 /// Creates the shop's tables and Catga's SQL functions at the first start, in place of a tool for migrations.
-async fn migrate(pool: &PgPool) -> sqlx::Result<()> {
+///
+/// # Errors
+/// When the database fails.
+pub async fn migrate(pool: &PgPool) -> sqlx::Result<()> {
     let mut db = pool.begin().await?;
     // Replicas may start at the same time. The lock lets only one of them create the schema.
     sqlx::query("select pg_advisory_xact_lock(hashtext('shop'))").execute(&mut *db).await?;

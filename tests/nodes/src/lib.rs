@@ -5,6 +5,7 @@ mod answers;
 pub mod certificates;
 mod cluster;
 mod files;
+pub mod invoices;
 pub mod ledger;
 pub mod office;
 pub mod purses;

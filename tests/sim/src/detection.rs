@@ -32,6 +32,7 @@ pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
         Failpoint::OutdatedViewCopy,
         Failpoint::BucketWithoutErasures,
         Failpoint::IndexKeepsFormerEntries,
+        Failpoint::FailureEventApart,
     ]);
     Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(later)
 }
@@ -144,6 +145,9 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         }
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
         Failpoint::IndexKeepsFormerEntries => "an index keeps the entries of former values",
+        Failpoint::FailureEventApart => {
+            "the failure event of a send is recorded in a second effect, after its dead letter"
+        }
         Failpoint::ForgetsBeforeViews => "events are forgotten before a view has stored them",
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
         Failpoint::PausedSagaUnreported => "a paused saga is no finding",

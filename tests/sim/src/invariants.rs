@@ -12,6 +12,7 @@ mod deliveries;
 mod durability;
 mod evaluations;
 mod exactly_once;
+mod failures;
 mod history_reads;
 mod isolation;
 mod leaders;
@@ -26,6 +27,7 @@ mod replies;
 mod resources;
 mod retention;
 mod sagas;
+mod send_states;
 mod snapshots;
 mod timers;
 mod total_order;
@@ -45,6 +47,7 @@ pub(crate) use self::exactly_once::{
     DeduplicationModel, check_created_once, check_key_retention, check_no_duplicates,
     check_same_answer,
 };
+pub(crate) use self::failures::{check_failures, missing_reaction};
 pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, former_states};
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;
@@ -63,6 +66,7 @@ pub(crate) use self::retention::{
 pub(crate) use self::sagas::{
     check_order, check_own_results, check_same_request, check_signals, check_steps, check_tickets,
 };
+pub(crate) use self::send_states::{ExportHistory, SeenState, check_send_state, outdated_status};
 pub(crate) use self::snapshots::{Snapshots, check_records};
 pub(crate) use self::timers::check_timers;
 pub(crate) use self::total_order::{AppliedEntries, RollingHashes, check_offsets_rise};

@@ -7,6 +7,7 @@
 pub(crate) mod accounts;
 pub(crate) mod coverage;
 pub(crate) mod database;
+pub(crate) mod exports;
 pub(crate) mod features;
 pub(crate) mod history;
 pub(crate) mod leases;

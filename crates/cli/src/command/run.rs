@@ -7,14 +7,13 @@ use super::Command;
 use crate::config::{self, ConfigCommand};
 use crate::data_dir::data_dir;
 use crate::events::{self, EventsCommand};
-use crate::letters::{self, LettersCommand};
 use crate::members::{self, MembersCommand};
 use crate::operator::Target;
 use crate::output::write_lines;
 use crate::passes::{self, PassesCommand};
 use crate::{
     Done, Output, Program, applications, backups, call, certificates, enroll, history, inspect,
-    join_token, keys, people, performance, sagas, schedules, sends, status, subscribers,
+    join_token, keys, letters, people, performance, sagas, schedules, sends, status, subscribers,
 };
 
 impl Command {
@@ -94,7 +93,6 @@ impl Command {
                 passes::run(command.unwrap_or(PassesCommand::List), &target).await
             }
             Self::Letters { subscriber, at, output, command } => {
-                let command = command.unwrap_or(LettersCommand::Causes);
                 letters::run(&subscriber, command, &Target { at, output }).await
             }
             Self::Subscribers { target, command } => subscribers::run(command, &target).await,

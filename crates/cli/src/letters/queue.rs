@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use serde::Deserialize;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Chosen, DeadLetter};
+use super::progress::{Poll, Retried, Watched};
 use crate::client::Call;
 use crate::failure::CommandError;
 use crate::node::{NodeApi, rejection};
+use crate::operator::encoded;
+use crate::output::printable;
 use crate::{Done, Output};
 
 /// The interval at which retried dead letters are polled.
@@ -19,89 +20,109 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a retry may take: all attempts of one event with the waits between them.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The dead letters of one subscriber, at a node.
+/// The routes of a node that retry and discard dead letters.
 pub(super) struct Queue {
     pub(super) api: NodeApi,
+    /// The path below which each dead letter has its id.
     pub(super) path: String,
+    /// The parameter by which a request names the version that it expects.
+    pub(super) version_parameter: &'static str,
 }
 
-/// The list of a node.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Listed {
-    pub(super) dead_letters: Vec<DeadLetter>,
-    /// True if the node holds its jobs, or an operator has paused the subscriber.
-    #[serde(default)]
-    held: bool,
-    /// The events or effects that were discarded lately. A node of an earlier release does not list them.
-    discarded: Option<Vec<String>>,
-}
-
-/// The state of a dead letter after a retry request.
-#[derive(Debug, PartialEq)]
-enum Retried {
-    Waiting,
-    Delivered,
-    /// No longer listed, but not known to be delivered.
-    Gone(&'static str),
-    Failed(String),
+/// A dead letter that a command changes.
+#[derive(Debug)]
+pub(super) struct Chosen {
+    pub(super) id: String,
+    pub(super) version: u64,
+    /// True if the operator has named the version.
+    pub(super) is_pinned: bool,
+    pub(super) watched: Watched,
 }
 
 /// What has become of the chosen dead letters.
 #[derive(Default)]
 struct Tally {
     done: usize,
+    /// The retried sends that are gone: done or rejected.
+    ended: usize,
     /// A line for each letter that has changed by something else than this command.
     changed: Vec<String>,
 }
 
 impl Tally {
-    fn text(&self, headline: String) -> String {
-        self.changed.iter().fold(headline, |text, line| text + "\n" + line)
+    /// Says how the retries have ended.
+    fn retried(&self) -> String {
+        let ended = format!("{} ended as done or rejected", self.ended);
+        match (self.done, self.ended) {
+            (delivered, 0) => format!("{delivered} delivered"),
+            (0, _) => ended,
+            (delivered, _) => format!("{delivered} delivered, {ended}"),
+        }
+    }
+
+    fn text(&self, headline: &str) -> String {
+        self.changed.iter().fold(printable(headline), |text, line| text + "\n" + &printable(line))
     }
 }
 
 impl Queue {
-    pub(super) async fn list(&mut self, query: &str) -> Result<Listed, CommandError> {
-        let call = Call::get(format!("{}{query}", self.path));
-        let answer = self.api.request(call, StatusCode::OK).await?;
-        answer.json().ok_or_else(|| rejection(&answer))
+    /// The path and the query of a request for `letter`. `end` follows its id, and `query` is the condition for an event.
+    fn target(&self, letter: &Chosen, end: &str, query: &str) -> String {
+        let id = encoded(&letter.id);
+        match letter.watched {
+            // A send always has its version, since another dead send may have taken its name since the listing. The
+            // name may contain slashes, which a proxy decodes or refuses in a path.
+            Watched::Send { .. } => {
+                format!("{}/-{end}?id={id}&{}", self.path, self.version_of(letter))
+            }
+            Watched::Event { .. } if query.is_empty() => format!("{}/{id}{end}", self.path),
+            Watched::Event { .. } => format!("{}/{id}{end}?{query}", self.path),
+        }
     }
 
-    /// Sends the request for `event`. Returns false, and notes why, if the node reports a conflict.
+    fn version_of(&self, letter: &Chosen) -> String {
+        format!("{}={}", self.version_parameter, letter.version)
+    }
+
+    /// Sends the request for the dead letter `id`. Returns false, and notes why, if the node refuses it for this dead
+    /// letter only: it has changed or is gone, or no node runs its subscriber.
     async fn change(
         &mut self,
-        event: &str,
+        id: &str,
         call: Call,
         tally: &mut Tally,
     ) -> Result<bool, CommandError> {
         let answer = self.api.send_as_operator(call).await?;
         match answer.status {
             StatusCode::ACCEPTED => return Ok(true),
-            StatusCode::CONFLICT => tally.changed.push(format!("{event}: {}", rejection(&answer))),
+            StatusCode::CONFLICT | StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {
+                tally.changed.push(format!("{id}: {}", rejection(&answer)));
+            }
             _ => return Err(rejection(&answer)),
         }
         Ok(false)
     }
 
-    /// Discards those of `letters` that have not changed, or all of them by `force`.
+    /// Discards those of `letters` that have not changed, or by `force` also the events that have.
     pub(super) async fn discard(
         &mut self,
         letters: &[Chosen],
         force: bool,
         output: Output,
     ) -> Done {
+        if force && letters.iter().any(|letter| letter.is_pinned) {
+            return Err("with --force, name the dead letters without `@`".into());
+        }
         let mut tally = Tally::default();
-        for Chosen { event, attempts, .. } in letters {
-            let query =
-                if force { "force=true".to_owned() } else { format!("attempts={attempts}") };
-            let call = Call::delete(format!("{}/{event}?{query}", self.path));
-            let is_recorded = self.change(event, call, &mut tally).await?;
+        for letter in letters {
+            let query = if force { "force=true".to_owned() } else { self.version_of(letter) };
+            let call = Call::delete(self.target(letter, "", &query));
+            let is_recorded = self.change(&letter.id, call, &mut tally).await?;
             tally.done += usize::from(is_recorded);
         }
         let caveat = if force { "; an attempt that was running may still complete" } else { "" };
         output.write(&json!({ "discarded": tally.done, "changed": tally.changed }), || {
-            tally.text(format!("{} discarded{caveat}", tally.done))
+            tally.text(&format!("{} discarded{caveat}", tally.done))
         })?;
         Ok(tally.changed.is_empty())
     }
@@ -113,11 +134,9 @@ impl Queue {
         // Wait for the first retry alone, to see whether the cause is gone.
         let mut room = 0;
         for letter in letters {
-            let mut path = format!("{}/{}/retry", self.path, letter.event);
-            if letter.is_pinned {
-                path = format!("{path}?attempts={}", letter.attempts);
-            }
-            if !self.change(&letter.event, Call::post(path, &()), &mut tally).await? {
+            let query = if letter.is_pinned { self.version_of(&letter) } else { String::new() };
+            let path = self.target(&letter, "/retry", &query);
+            if !self.change(&letter.id, Call::post(path, &()), &mut tally).await? {
                 continue;
             }
             waiting.push(letter);
@@ -131,12 +150,12 @@ impl Queue {
         if failed.is_none() {
             failed = self.settle(&mut waiting, &mut tally, 0).await?;
         }
-        let (delivered, changed) = (tally.done, &tally.changed);
-        let json = json!({ "chosen": count, "delivered": delivered, "failed": failed, "changed": changed });
+        let Tally { done: delivered, ended, changed } = &tally;
+        let json = json!({ "chosen": count, "delivered": delivered, "ended": ended, "failed": failed, "changed": changed });
         output.write(&json, || {
-            tally.text(match &failed {
-                None => format!("{delivered} delivered"),
-                Some(error) => format!("stopped after {delivered} of {count}: {error}"),
+            tally.text(&match &failed {
+                None => tally.retried(),
+                Some(error) => format!("stopped after {} of {count}: {error}", delivered + ended),
             })
         })?;
         Ok(failed.is_none() && changed.is_empty())
@@ -151,27 +170,31 @@ impl Queue {
     ) -> Result<Option<String>, CommandError> {
         let mut polls = RETRY_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         while waiting.len() > room {
-            let now = self.list("?discarded=true").await?;
+            let mut poll = Poll::default();
             let mut failed = None;
-            waiting.retain(|letter| {
-                match state(letter, &now) {
-                    Retried::Waiting => return true,
+            let mut is_held = false;
+            for letter in std::mem::take(waiting) {
+                match poll.state(&mut self.api, &letter.watched).await? {
+                    Retried::Waiting => waiting.push(letter),
+                    Retried::Held => is_held = true,
                     Retried::Delivered => tally.done += 1,
-                    Retried::Gone(why) => tally.changed.push(format!("{}: {why}", letter.event)),
+                    Retried::Ended => tally.ended += 1,
+                    Retried::Gone(why) => tally.changed.push(format!("{}: {why}", letter.id)),
                     Retried::Failed(error) => failed = Some(error),
                 }
-                false
-            });
+            }
             if failed.is_some() {
                 return Ok(failed);
             }
-            if now.held && !waiting.is_empty() {
-                let why = "the subscriber is paused or held: one retry is recorded, and runs after `subscribers resume` or a start without CATGA_HOLD_JOBS";
+            if is_held {
+                let why = "the work is paused or held: its retry is recorded, and runs after `subscribers resume`, \
+                           `sends resume`, `resume`, or a start without CATGA_HOLD_JOBS";
                 return Ok(Some(why.to_owned()));
             }
             polls -= 1;
             if polls == 0 {
-                let why = "no retry has ended for 5 minutes: see /health of each node";
+                let why = "no retry has ended for 5 minutes, but they stay recorded; a rate limit or an open circuit \
+                           breaker may delay them: see /health of each node";
                 return Ok(Some(why.to_owned()));
             }
             if waiting.len() > room {
@@ -179,48 +202,5 @@ impl Queue {
             }
         }
         Ok(None)
-    }
-}
-
-/// Derives the state of a retry from the dead letter before it and the current list.
-fn state(letter: &Chosen, now: &Listed) -> Retried {
-    let effect = letter.event.rsplit_once('.').map_or("", |(effect, _)| effect);
-    match (now.dead_letters.iter().find(|now| now.event == letter.event), &now.discarded) {
-        (Some(now), _) if now.attempts > letter.attempts && !now.retrying => {
-            Retried::Failed(now.error.clone())
-        }
-        (Some(_), _) => Retried::Waiting,
-        (None, Some(all)) if all.iter().any(|it| *it == letter.event || it == effect) => {
-            Retried::Gone("another operator has discarded it, so it may not have been delivered")
-        }
-        (None, Some(_)) => Retried::Delivered,
-        (None, None) => Retried::Gone(
-            "it was delivered or discarded; a node of this release does not say which",
-        ),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::tests::letter;
-    use super::*;
-
-    #[test]
-    fn retried_letter_is_delivered_only_if_it_is_gone_without_a_discard() {
-        let before = Chosen::from(&letter("1-0-1.0", 3, "no"));
-        let listed = |dead_letters| state(&before, &Listed { dead_letters, ..Listed::default() });
-        assert_eq!(listed(vec![letter("1-0-1.0", 3, "no")]), Retried::Waiting);
-        assert_eq!(listed(vec![letter("1-0-1.0", 6, "never")]), Retried::Failed("never".into()));
-        let mut running = letter("1-0-1.0", 4, "not yet");
-        running.running = true;
-        assert_eq!(listed(vec![running.clone()]), Retried::Failed("not yet".into()), "an outage");
-        running.retrying = true;
-        assert_eq!(listed(vec![running]), Retried::Waiting);
-        assert!(matches!(listed(Vec::new()), Retried::Gone(_)));
-        let after = |discarded: &str| {
-            state(&before, &Listed { discarded: Some(vec![discarded.into()]), ..Listed::default() })
-        };
-        assert_eq!(after("1-0-1.1"), Retried::Delivered);
-        assert!(matches!([after("1-0-1.0"), after("1-0-1")], [Retried::Gone(_), Retried::Gone(_)]));
     }
 }

@@ -1,5 +1,6 @@
 //! The commands for sagas, sends, schedules, leases and subscribers.
 
+mod letters;
 pub(crate) mod shop;
 mod subscribers;
 

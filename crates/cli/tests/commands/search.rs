@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{catga, json_of};
 
-/// Answers with `last` if the request has `from=9`. Returns the URL.
+/// Answers with `last` if the request has a `from`. Returns the URL.
 fn serve(first: Value, last: Value) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -16,7 +16,7 @@ fn serve(first: Value, last: Value) -> String {
         for stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             for line in lines.filter(|it| it.starts_with("GET")) {
-                let page = if line.contains("from=9") { &last } else { &first }.to_string();
+                let page = if line.contains("from=") { &last } else { &first }.to_string();
                 let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}", page.len());
                 write!(&stream, "{head}\r\n\r\n{page}").expect("sent");
             }
@@ -51,4 +51,22 @@ fn a_search_goes_on_from_a_stream_to_its_saga() {
         json_of(&["history", "find", "7", "--at", &url], Path::new("unused")),
         json!({"streams": [{"stream": "order/7"}], "sagas": [{"key": "a"}], "events": [], "examined": 6})
     );
+}
+
+#[test]
+fn a_search_goes_on_while_sagas_are_left_although_it_has_skipped_all_so_far() {
+    for (next, key) in [("9_9", json!("a")), ("0_9/remind_7", Value::Null)] {
+        let first = json!({"streams": [{"stream": "order/7"}], "examined": 0, "next": next});
+        let url = serve(first, json!({"sagas": [{"key": "a"}], "events": [], "examined": 1}));
+        let found = json_of(&["history", "find", "7", "--at", &url], Path::new("unused"));
+        assert_eq!(found["sagas"][0]["key"], key, "{next}");
+    }
+}
+
+#[test]
+fn a_saga_with_the_key_does_not_hide_the_other_matches() {
+    let short = json!({"sagas": [{"key": "450"}], "next": "start"});
+    let whole = json!({"sagas": [{"key": "450"}, {"key": "a"}], "correlated": {"position": "p"}});
+    let url = serve(short, whole.clone());
+    assert_eq!(json_of(&["history", "find", "450", "--at", &url], Path::new("unused")), whole);
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::Fault;
 use catga_journal::LogIndex;
 use catga_journal::failpoints::Failpoint;
 use openraft::async_runtime::{Instant, Select2, Select3, WatchReceiver};
@@ -128,8 +128,7 @@ impl ReadIndexer {
     async fn ask(&self) -> Result<LogId, Fault> {
         let (waiter, answered) = oneshot::channel();
         self.waiting.try_send(waiter).map_err(|error| match error {
-            TrySendError::Full(_) => Fault::new(
-                FaultCode::Overloaded,
+            TrySendError::Full(_) => Fault::no_room(
                 "too many reads are waiting for a read index from the leader; retry later",
             ),
             TrySendError::Closed(_) => errors::no_read_index("the log has stopped"),

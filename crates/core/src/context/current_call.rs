@@ -46,6 +46,14 @@ impl CurrentCall {
         Self(Some(Arc::new(Inherited { context, remaining: None, on_shared_key: None })))
     }
 
+    /// The current call, as the attempt after `failed_attempts` failures. Without a failure, it changes nothing.
+    pub(crate) fn of_retry(failed_attempts: u32) -> Self {
+        if failed_attempts == 0 {
+            return Self::NONE;
+        }
+        Self::of(&Context { failed_attempts, ..Context::inherited() })
+    }
+
     /// An empty call, unless one is current.
     pub(crate) fn any() -> Self {
         let empty = || {
@@ -149,6 +157,7 @@ fn inheritable(context: &Context) -> Context {
         trace: context.trace,
         trace_state: context.trace_state.clone(),
         job: context.job.clone(),
+        failed_attempts: context.failed_attempts,
         ..Context::default()
     }
 }

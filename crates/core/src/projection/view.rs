@@ -156,7 +156,7 @@ impl<P: Projection> ViewCell<P> {
             || {
                 let message =
                     format!("a fold of projection `{}` has not returned; try again", P::NAME);
-                Fault::new(FaultCode::Overloaded, message)
+                Fault::no_room(message)
             },
             Quarantined::fault,
         )

@@ -147,6 +147,15 @@ impl Driver {
             .change(id, |step| (step.attempts, step.is_calling) = (step.attempts + 1, true));
     }
 
+    /// Sets how many attempts at a call have failed, for [`Context::attempt`](crate::Context::attempt); called by the
+    /// runtime.
+    #[doc(hidden)]
+    pub fn set_failed_attempts(&mut self, id: RequestId, failed_attempts: u32) {
+        if let Some(step) = self.link.lock().open.get_mut(&id) {
+            step.failed_attempts = failed_attempts;
+        }
+    }
+
     /// Sets the job within which the calls run; called by the runtime.
     #[doc(hidden)]
     pub fn set_job(&mut self, job: JobHandle) {

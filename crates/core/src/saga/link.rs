@@ -71,6 +71,8 @@ pub(super) struct OpenStep {
     pub(super) result: Option<StepResult>,
     /// The number of attempts at the call that the runtime has started.
     pub(super) attempts: u32,
+    /// How many attempts at the call have failed, including those on other nodes.
+    pub(super) failed_attempts: u32,
     /// True while the latest attempt may run.
     pub(super) is_calling: bool,
 }

@@ -9,7 +9,8 @@ use super::{Action, RequestId, StepRequest, StepResult};
 use crate::fault::quote::quoting;
 use crate::stream::checked_name;
 use crate::{
-    Answer, Command, Due, EncodedCommand, Fault, RecordedEvent, Retry, StreamEvent, StreamKey,
+    Answer, Command, CurrentCall, Due, EncodedCommand, Fault, RecordedEvent, Retry, StreamEvent,
+    StreamKey,
 };
 
 /// A step of a saga: set its options and await it, alone or in `join!`, `select` and `FuturesUnordered`.
@@ -149,7 +150,7 @@ impl<T, E> Step<'_, Answer<T, E>> {
     /// # }
     /// ```
     pub fn retry(self, retry: Retry) -> Self {
-        let due = Due::After(retry.longest_delay()).checked(self.untyped.link.info.began);
+        let due = Due::After(retry.delay_max).checked(self.untyped.link.info.began);
         self.change(|request| due.map(|_| request.retry = Some(retry)))
     }
 }
@@ -194,9 +195,10 @@ impl UntypedStep<'_> {
         }
         open.waker = Some(cx.waker().clone());
         let attempt = open.is_calling.then_some(open.attempts);
+        let failed_attempts = open.failed_attempts;
         drop(state);
         if let Some(call) = &mut self.call {
-            call.poll(self.link, id, attempt);
+            CurrentCall::of_retry(failed_attempts).enter(|| call.poll(self.link, id, attempt));
         }
         None
     }

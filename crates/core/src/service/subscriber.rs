@@ -4,7 +4,7 @@ pub(super) mod error;
 
 use std::time::Duration;
 
-use crate::{Event, EventMeta, Position, Scope, SubscriberError};
+use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
 
 /// Processes the events of one type after they are recorded or published.
 ///
@@ -57,6 +57,9 @@ pub trait Subscriber: Send + Sync + 'static {
     /// What happens to the events after a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the subscriber
     /// pauses instead.
     const ON_FAILURE: OnFailure = OnFailure::Park;
+    /// The attempts at an event and the delays between them, in place of `limits.delivery_attempts`. The last attempt
+    /// is then final, even if many events fail at once.
+    const RETRY: Option<Retry> = None;
     /// The time limit of one attempt at an event, in place of `limits.attempt_timeout`.
     const ATTEMPT_TIMEOUT: Option<Duration> = None;
     /// The number of streams whose events are delivered at once, from 1 to 1024. More than one needs [`Each::Cluster`].

@@ -1,11 +1,17 @@
+//! Stages the sends of a transaction, with their options.
+
 use std::time::Duration;
 
-use super::Tx;
+use super::{SendPolicy, Tx};
 use crate::stream::{NAME_BYTES_MAX, checked_name};
-use crate::{Command, Due, EncodedCommand, Fault, StreamKey, Timestamp};
+use crate::{Command, Due, EncodedCommand, Fault, Retry, StreamKey, Timestamp};
 
 /// A change that a transaction makes to the pending sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all are sends, and a box would cost each an allocation"
+)]
 pub enum StagedSend {
     /// Adds a send, or replaces the one of the same name.
     Send {
@@ -19,6 +25,8 @@ pub enum StagedSend {
         key: Option<String>,
         /// The key and the limit of its concurrency, if it has one.
         concurrency: Option<(String, u32)>,
+        /// How it is attempted, and what is kept of it.
+        policy: SendPolicy,
     },
     /// Removes the send of this name, if there is one.
     Unsend(String),
@@ -56,6 +64,7 @@ impl Tx {
             name: None,
             key: None,
             concurrency: None,
+            policy: SendPolicy::default(),
         };
         self.stage_send(EncodedCommand::of(&command).map(send));
         SendOptions { tx: self, command: C::NAME }
@@ -152,6 +161,48 @@ impl SendOptions<'_> {
             (Ok(key), limit) => Ok((key, limit)),
         };
         self.change(|_, _, concurrency| checked.map(|checked| *concurrency = Some(checked)))
+    }
+
+    /// Limits the attempts, and sets the delays between them. By default a send is retried for a day. After its last
+    /// attempt it is a dead letter.
+    pub fn retry(self, retry: Retry) -> Self {
+        self.change_policy(|policy| policy.retry = Some(retry))
+    }
+
+    /// Limits the time of each attempt, in place of `limits.attempt_timeout`, or of `limits.deadline` for a handler
+    /// with a `Tx`. The handler of another application or shard keeps its own limits.
+    pub fn attempt_timeout(self, timeout: Duration) -> Self {
+        self.change_policy(|policy| policy.attempt_timeout = Some(timeout))
+    }
+
+    /// Lets the send overtake the other due sends of its command. It still waits for a running send to end if all
+    /// workers are busy, and it keeps to its [`concurrency`](Self::concurrency).
+    pub fn urgent(self) -> Self {
+        self.change_policy(|policy| policy.is_urgent = true)
+    }
+
+    /// Drops the send if it has not succeeded within `time` of becoming due. An attempt that is running may finish. An
+    /// expired send is no dead letter.
+    pub fn expires_after(self, time: Duration) -> Self {
+        self.change_policy(|policy| policy.expires_after = Some(time))
+    }
+
+    /// Keeps the result for `time` after the send has ended, at most 30 days, so that `node.sends().state` returns it.
+    /// The transaction fails unless the send is [named](Self::named).
+    pub fn keep_status(self, time: Duration) -> Self {
+        self.change_policy(|policy| policy.keep_status = Some(time))
+    }
+
+    fn change_policy(self, change: impl FnOnce(&mut SendPolicy)) -> Self {
+        let mut staged = self.tx.shared.staged();
+        if let Some(StagedSend::Send { policy, .. }) = staged.sends.last_mut() {
+            change(policy);
+            if let Err(why) = policy.check() {
+                staged.fail(Fault::invalid(format!("cannot send `{}`: {why}", self.command)));
+            }
+        }
+        drop(staged);
+        self
     }
 
     fn due(self, due: Due) -> Self {

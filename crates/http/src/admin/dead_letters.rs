@@ -1,3 +1,6 @@
+//! The routes for the dead letters of one subscriber or table. They are older than [`letters`](super::letters), and
+//! also tell the command line how a retry has ended.
+
 use axum::http::{Method, StatusCode};
 use axum::response::IntoResponse;
 use catga_core::{Fault, FaultCode, Position};

@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use catga_core::{Fault, FaultCode, Timestamp};
-use catga_runtime::{Node, SendStatus};
+use catga_runtime::{Node, SagaName, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -22,6 +22,14 @@ pub(super) const ROUTES: &[AdminRoute] = &[
 const DEAD_LETTERS: QueryParam =
     QueryParam::flag("deadLetters", "Only the sends that are not retried any more");
 
+const BY_TIME: QueryParam = QueryParam::flag(
+    "byTime",
+    "Lists them in the order in which they are due, without the dead letters",
+);
+
+const COMMAND: QueryParam =
+    QueryParam::text("command", "Only the sends of this command; it needs `byTime`");
+
 pub(super) const NAME: QueryParam =
     QueryParam::text("name", "Replaces the name in the path, where a browser would rewrite `..`");
 
@@ -38,7 +46,7 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSends",
     summary: "Lists the sends that have not run",
     role: Some(Role::Viewer),
-    query: &[DEAD_LETTERS, FROM, LIMIT],
+    query: &[DEAD_LETTERS, BY_TIME, COMMAND, FROM, LIMIT],
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Reply::NamedObject(named!(Sends, "CatgaSends")),
     ..BuiltIn::FOR_OPERATORS
@@ -85,7 +93,7 @@ const DISCARD: BuiltIn = BuiltIn {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSends))]
 struct Sends {
-    /// In the order of their names.
+    /// In the order of their names, or of their times with `byTime`.
     items: Vec<SendBody>,
     /// Where the next page begins; null after the last. A viewer gets only the first page.
     next: Option<String>,
@@ -120,43 +128,99 @@ struct SendBody {
     /// True if an attempt may be running. A viewer does not get it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     running: bool,
+    /// The saga whose compensation it repeats.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compensated_saga: Option<CompensatedSaga>,
+}
+
+/// The saga whose compensation a send repeats.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCompensatedSaga))]
+struct CompensatedSaga {
+    /// The name of its command.
+    command: String,
+    /// Its key. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    /// The caller to whom the key belongs. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    principal: Option<String>,
+}
+
+impl CompensatedSaga {
+    fn for_reader(saga: SagaName) -> Self {
+        Self { command: saga.command, key: Some(saga.key), principal: saga.principal }
+    }
+
+    fn for_viewer(saga: SagaName) -> Self {
+        Self { command: saga.command, key: None, principal: None }
+    }
 }
 
 /// What a viewer gets of a [`SendBody`].
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct ViewerSend {
     command: String,
     due: Option<Timestamp>,
     attempts: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compensated_saga: Option<CompensatedSaga>,
 }
 
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
         let cause = send.cause();
+        let compensated_saga = send.compensated_saga.clone().map(CompensatedSaga::for_reader);
         let SendStatus {
             name, command, payload, due, attempts, last_error, version, running, ..
         } = send;
-        Self { name, command, payload, due, attempts, last_error, cause, version, running }
+        Self {
+            name,
+            command,
+            payload,
+            due,
+            attempts,
+            last_error,
+            cause,
+            version,
+            running,
+            compensated_saga,
+        }
     }
 }
 
 impl From<SendStatus> for ViewerSend {
-    fn from(SendStatus { command, due, attempts, .. }: SendStatus) -> Self {
-        Self { command, due, attempts }
+    fn from(send: SendStatus) -> Self {
+        let SendStatus { command, due, attempts, compensated_saga, .. } = send;
+        let compensated_saga = compensated_saga.map(CompensatedSaga::for_viewer);
+        Self { command, due, attempts, compensated_saga }
     }
 }
 
 async fn list(request: &mut AdminRequest) -> Answer {
     let only_dead = request.query.flag(DEAD_LETTERS.name);
+    let is_by_time = request.query.flag(BY_TIME.name);
+    let command = request.query.text(COMMAND.name);
     let (from, limit) = page(&mut request.query);
     let sends = request.checked()?.node.sends();
     // By the place at which a page begins, a viewer could guess the names.
     if request.is_viewer() && !from.is_empty() {
         return Err(Fault::invalid("a viewer gets only the first page of sends").into());
     }
-    let page = match only_dead {
-        true => sends.dead_letters(&from, limit).await?,
-        false => sends.list(&from, limit).await?,
+    if is_by_time && only_dead {
+        return Err(Fault::invalid("dead letters are never due, so they have no time").into());
+    }
+    if command.is_some() && !is_by_time {
+        return Err(Fault::invalid("`command` needs `byTime`").into());
+    }
+
+    let page = if is_by_time {
+        sends.by_time(command.as_deref(), &from, limit).await?
+    } else if only_dead {
+        sends.dead_letters(&from, limit).await?
+    } else {
+        sends.list(&from, limit).await?
     };
     let items = page.items.into_iter();
     found(&match request.is_viewer() {

@@ -110,6 +110,8 @@ struct Subscriber {
     /// The effects after its cursor.
     #[cfg_attr(test, schema(required))]
     behind: Option<u64>,
+    /// The seconds for which its oldest event or row has waited; null if none waits, or if that is unknown.
+    backlog_age_s: Option<u64>,
     /// The events that it could not process.
     #[cfg_attr(test, schema(required))]
     dead_letters: Option<usize>,
@@ -133,6 +135,7 @@ struct ViewerSubscriber {
     each: &'static str,
     state: &'static str,
     behind: Option<u64>,
+    backlog_age_s: Option<u64>,
     dead_letters: Option<usize>,
     waiting: Option<usize>,
     deferred: Option<usize>,
@@ -140,9 +143,18 @@ struct ViewerSubscriber {
 
 impl From<Subscriber> for ViewerSubscriber {
     fn from(subscriber: Subscriber) -> Self {
-        let Subscriber { name, each, state, behind, dead_letters, waiting, deferred, .. } =
-            subscriber;
-        Self { name, each, state, behind, dead_letters, waiting, deferred }
+        let Subscriber {
+            name,
+            each,
+            state,
+            behind,
+            backlog_age_s,
+            dead_letters,
+            waiting,
+            deferred,
+            ..
+        } = subscriber;
+        Self { name, each, state, behind, backlog_age_s, dead_letters, waiting, deferred }
     }
 }
 
@@ -166,14 +178,16 @@ fn item(status: &SubscriberStatus) -> Subscriber {
         SubscriberState::PausedByOperator => ("paused-by-operator", None),
         _ => ("running", None),
     };
+    // A paused inbox does not ask its broker, and so counts no messages.
+    let may_be_uncounted = status.state == SubscriberState::PausedByOperator && status.behind == 0;
     // Only the owner has current numbers.
     let known = |number: usize| status.is_owner.then_some(number);
     Subscriber {
         name: status.name.to_owned(),
         each: each(status.each),
         state,
-        behind: (status.is_owner && status.state != SubscriberState::PausedByOperator)
-            .then_some(status.behind),
+        behind: (status.is_owner && !may_be_uncounted).then_some(status.behind),
+        backlog_age_s: status.backlog_age.map(|age| age.as_secs()),
         dead_letters: known(status.dead_letters),
         waiting: known(status.parked),
         deferred: known(status.deferred),
@@ -188,6 +202,7 @@ fn ownerless_item(subscriber: OwnerlessSubscriber) -> Subscriber {
         each: each(subscriber.each),
         state: "ownerless",
         behind: None,
+        backlog_age_s: None,
         dead_letters: Some(subscriber.dead_letters),
         waiting: Some(subscriber.parked),
         deferred: Some(0),

@@ -13,7 +13,8 @@ use super::default_reads;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
     EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Leadership, LogIndex,
-    Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, Watermark,
+    Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, StreamPattern, Watermark,
+    WordsOf,
 };
 
 /// The journal as the runtime uses it: effects in, verdicts and events out.
@@ -193,6 +194,21 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         ))))
     }
 
+    /// The first `limit` names of streams that match `pattern`, in order. None if the journal cannot list its streams.
+    ///
+    /// Each call looks at all streams whose heads are in memory, so it is meant for the searches of operators.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn stream_names(
+        &self,
+        pattern: &StreamPattern<'_>,
+        limit: usize,
+    ) -> Result<Option<Vec<StreamName>>, Fault> {
+        let _ = (pattern, limit);
+        Ok(None)
+    }
+
     /// Watches the record `key`, or all records below it if it ends with `/`, until the watch is dropped.
     fn watch_records(&self, key: &str) -> Arc<RecordWatch> {
         let _ = key;
@@ -289,6 +305,12 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         let _ = search;
         before
+    }
+
+    /// Lets the journal summarize the words of its effects, so that it can skip by [`Search::words`]. Only the first
+    /// call counts. The summaries are stored, so `words_of` must give the same words in every release.
+    fn summarize_words(&self, words_of: WordsOf) {
+        let _ = words_of;
     }
 
     /// Looks for the next effect that matches `search`, with or without events, and moves `search` past what it has

@@ -238,6 +238,7 @@ async fn compact(
         archive.discard(&rewritten);
         return replaced;
     }
+    disk.words.due.notify_one();
     disk.compacted.fetch_add(1, Ordering::Relaxed);
     Probe::MergedSegment.report_if(sources.len() > 1);
     let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);

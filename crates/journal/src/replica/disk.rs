@@ -13,6 +13,7 @@ use super::history_scrub::HistoryScrub;
 use super::index_repair::IndexRepair;
 use super::leftover_callers::LeftoverCallers;
 use super::state::ReplicaState;
+use super::word_summaries::WordSummaries;
 use super::{CheckpointBacklog, DiskOptions, ReplicaOptions, summarizer};
 use crate::storage::archive::Archive;
 use crate::storage::checkpoint::{
@@ -67,6 +68,7 @@ pub(super) struct ReplicaDisk {
     pub(super) index_repair: IndexRepair,
     pub(super) summaries: Summaries<Terms>,
     pub(super) cause_summaries: Summaries<Causes>,
+    pub(super) words: WordSummaries,
     pub(super) begun_summaries: tokio::sync::Mutex<summarizer::Begun>,
     pub(super) archived: Option<ArchivedSegments>,
 }
@@ -168,6 +170,7 @@ pub(super) fn open<'a>(
                 ArchivedSegments::new(host.files(), dir).in_objects(options.archive_objects.clone())
             }),
             begun_summaries: tokio::sync::Mutex::default(),
+            words: WordSummaries::new(Summaries::open(files.clone(), dir, incarnation)),
             cause_summaries: Summaries::open(files.clone(), dir, incarnation),
             summaries: Summaries::open(files.clone(), dir, incarnation),
         };

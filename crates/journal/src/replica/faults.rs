@@ -14,9 +14,7 @@ pub(super) fn rejected(rejection: &AppendRejection) -> Fault {
         }
         AppendRejection::Stopped => shutting_down(),
         AppendRejection::TooLarge { limit } => too_large(*limit),
-        AppendRejection::Overloaded => {
-            Fault::new(FaultCode::Overloaded, "the log's queue is full; retry later")
-        }
+        AppendRejection::Overloaded => Fault::no_room("the log's queue is full; retry later"),
         AppendRejection::Full => Fault::new(
             FaultCode::StorageFull,
             "the disk is full: it has no room for the next segment of the log, or for a checkpoint; \
@@ -74,7 +72,7 @@ pub(super) fn stopped(failure: &Fault) -> Fault {
 #[cold]
 pub(super) fn overloaded(capacity: usize) -> Fault {
     let message = format!("the queue of {capacity} effects was full for too long; retry later");
-    Fault::new(FaultCode::Overloaded, message)
+    Fault::no_room(message)
 }
 
 /// The effect may have been applied, or may be applied later.

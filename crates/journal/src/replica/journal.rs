@@ -21,7 +21,8 @@ use crate::gather::Gather;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
     EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Journal, Leadership,
-    Log, LogIndex, Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, Watermark,
+    Log, LogIndex, Page, Pending, RecordPage, RecordWatch, RecordedOutcome, Search, StreamPattern,
+    Watermark, WordsOf,
 };
 
 impl<L: Log> Journal for Replica<L> {
@@ -144,6 +145,14 @@ impl<L: Log> Journal for Replica<L> {
         Box::pin(ready(reads::records(&self.shared, prefix, from, limit)))
     }
 
+    fn stream_names(
+        &self,
+        pattern: &StreamPattern<'_>,
+        limit: usize,
+    ) -> Result<Option<Vec<StreamName>>, Fault> {
+        reads::stream_names(&self.shared, pattern, limit).map(Some)
+    }
+
     fn watch_records(&self, key: &str) -> Arc<RecordWatch> {
         self.shared.record_watches.add(key)
     }
@@ -207,7 +216,15 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn skip_before(&self, before: Offset, search: &Search) -> Offset {
-        self.shared.disk.as_ref().map_or(before, |disk| disk.summaries.skip_before(before, search))
+        let Some(disk) = &self.shared.disk else { return before };
+        let skipped = disk.words.skip_before(before, search);
+        if skipped < before { skipped } else { disk.summaries.skip_before(before, search) }
+    }
+
+    fn summarize_words(&self, words_of: WordsOf) {
+        if let Some(disk) = &self.shared.disk {
+            disk.words.begin(words_of);
+        }
     }
 
     fn find_effect<'a>(

@@ -10,7 +10,7 @@ use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::heads::{MarkLookups, RecordLookup, record_head};
 use crate::storage::history::History;
 use crate::storage::numbers;
-use crate::{Annotation, EventScan, Filter, Page, RecordPage, RecordedOutcome};
+use crate::{Annotation, EventScan, Filter, Page, RecordPage, RecordedOutcome, StreamPattern};
 
 pub(super) fn outcome(shared: &ReplicaShared, offset: Offset) -> Result<RecordedOutcome, Fault> {
     effect(shared, offset, History::outcome, DurableState::outcome)
@@ -152,6 +152,16 @@ pub(super) fn records(
 ) -> Result<RecordPage, Fault> {
     let range = shared.state()?.engine.state().range(prefix, from, limit);
     range.read().map_err(storage_fault)
+}
+
+/// See [`Journal::stream_names`](crate::Journal::stream_names).
+pub(super) fn stream_names(
+    shared: &ReplicaShared,
+    pattern: &StreamPattern<'_>,
+    limit: usize,
+) -> Result<Vec<StreamName>, Fault> {
+    let layers = shared.state()?.engine.state().stream_layers();
+    layers.names(pattern, limit).map_err(storage_fault)
 }
 
 pub(super) fn page(

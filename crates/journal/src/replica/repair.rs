@@ -114,6 +114,8 @@ impl SegmentRepair {
         let archive = archive.reopen_repaired(self.segment.first).map_err(storage_fault)?;
         disk.segment_repaired(&archive);
         self.shared.write()?.durable = Some(DurableState::new(archive, current.index));
+        // The copy may be of a later generation.
+        disk.words.due.notify_one();
         let HistorySegment { first, last, .. } = self.segment;
         tracing::info!(node = %self.shared.node, first, last, "repaired a history segment");
         Ok(())

@@ -1,7 +1,11 @@
 //! Builds the summaries of the checkpointed history. Each checkpoint adds its effects while they are in memory. A
-//! background run reads those that are still missing, as after a start.
+//! background run reads those that are still missing, as after a start. The [words](super::word_summaries) have a run of
+//! their own.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::Effect;
@@ -18,7 +22,11 @@ use crate::storage::summaries::{Block, Causes, Summaries, SummaryBuilder, Terms}
 const BYTES_MIN: u64 = 2 << 20;
 
 /// The incomplete summaries at the end of the history.
-pub(super) type Begun = (Option<SummaryBuilder<Terms>>, Option<SummaryBuilder<Causes>>);
+#[derive(Debug, Default)]
+pub(super) struct Begun {
+    terms: Option<SummaryBuilder<Terms>>,
+    causes: Option<SummaryBuilder<Causes>>,
+}
 
 /// Passes on the effects after an offset, until the receiver returns false or there are no more.
 type Source<'a> =
@@ -26,24 +34,50 @@ type Source<'a> =
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
+    // The size of the history at the last run of each sort.
     let mut summarized_bytes = 0_u64;
+    let mut bytes_with_words = 0_u64;
     loop {
         let finished = disk.finished.get();
-        let Ok(bytes) = shared.archive().map(|archive| archive.record_bytes()) else { return };
+        let Ok(archive) = shared.archive() else { return };
+        let bytes = archive.record_bytes();
+        if disk.words.remove_outdated(&archive) {
+            bytes_with_words = 0;
+        }
+        drop(archive);
+
         if bytes.abs_diff(summarized_bytes) >= BYTES_MIN {
             summarized_bytes = bytes;
             let summarized =
                 behind(&shared, "summaries", |shared, disk| Box::pin(add_archive(shared, disk)));
-            match summarized.await {
-                Ok(()) => {}
-                Err(fault) if fault.code() == FaultCode::ShuttingDown => return,
-                // Searches are slower until a later checkpoint.
-                Err(fault) => {
-                    tracing::warn!(node = %shared.node, %fault, "cannot summarize the history; retrying later");
-                }
-            }
+            report(&shared, summarized.await);
         }
-        disk.finished.reach(finished.next()).await;
+        if disk.words.are_wanted() && bytes.abs_diff(bytes_with_words) >= BYTES_MIN {
+            bytes_with_words = bytes;
+            let summarized = behind(&shared, "summaries", |shared, disk| {
+                Box::pin(disk.words.add_archive(shared, disk))
+            });
+            report(&shared, summarized.await);
+        }
+
+        let mut checkpoint = pin!(disk.finished.reach(finished.next()));
+        let mut words_due = pin!(disk.words.due.notified());
+        poll_fn(|context| {
+            if words_due.as_mut().poll(context).is_ready() {
+                return Poll::Ready(());
+            }
+            checkpoint.as_mut().poll(context).map(drop)
+        })
+        .await;
+    }
+}
+
+/// Logs the failure of a run. Searches are then slower until a later checkpoint.
+fn report(shared: &ReplicaShared, summarized: Result<(), Fault>) {
+    if let Err(fault) = summarized
+        && fault.code() != FaultCode::ShuttingDown
+    {
+        tracing::warn!(node = %shared.node, %fault, "cannot summarize the history; retrying later");
     }
 }
 
@@ -79,41 +113,47 @@ async fn add_archive(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<(), F
 /// read once.
 async fn summarize(disk: &ReplicaDisk, begun: &mut Begun, source: Source<'_>) -> Result<(), Fault> {
     loop {
-        let mut terms = Gap::first_of(&disk.summaries, begun.0.take());
-        let mut causes = Gap::first_of(&disk.cause_summaries, begun.1.take());
+        let mut terms = Gap::first_of(&disk.summaries, begun.terms.take(), ());
+        let mut causes = Gap::first_of(&disk.cause_summaries, begun.causes.take(), ());
         source(terms.builder.last().min(causes.builder.last()), &mut |offset, effect| {
             terms.offer(offset, effect);
             causes.offer(offset, effect);
             !terms.is_filled() && !causes.is_filled()
         })?;
-        *begun = (terms.store(&disk.summaries).await?, causes.store(&disk.cause_summaries).await?);
-        if begun.0.is_some() && begun.1.is_some() {
+        begun.terms = terms.store(&disk.summaries).await?;
+        begun.causes = causes.store(&disk.cause_summaries).await?;
+        if begun.terms.is_some() && begun.causes.is_some() {
             return Ok(());
         }
     }
 }
 
 /// The summary that is being built for the first effects that have none.
-struct Gap<B: Block> {
-    builder: SummaryBuilder<B>,
+pub(super) struct Gap<B: Block> {
+    pub(super) builder: SummaryBuilder<B>,
     /// The last offset of the gap, if a summary follows.
     last: Option<u64>,
+    reader: B::Reader,
 }
 
 impl<B: Block> Gap<B> {
-    fn first_of(summaries: &Summaries<B>, begun: Option<SummaryBuilder<B>>) -> Self {
+    pub(super) fn first_of(
+        summaries: &Summaries<B>,
+        begun: Option<SummaryBuilder<B>>,
+        reader: B::Reader,
+    ) -> Self {
         let (first, last) = summaries.first_gap();
         let begun = begun.filter(|begun| begun.first() == first);
-        Self { builder: begun.unwrap_or_else(|| SummaryBuilder::new(first)), last }
+        Self { builder: begun.unwrap_or_else(|| SummaryBuilder::new(first)), last, reader }
     }
 
-    fn is_filled(&self) -> bool {
+    pub(super) fn is_filled(&self) -> bool {
         self.builder.is_full() || self.last.is_some_and(|last| self.builder.last().0 >= last)
     }
 
-    fn offer(&mut self, offset: Offset, effect: &Effect) {
+    pub(super) fn offer(&mut self, offset: Offset, effect: &Effect) {
         if self.builder.last().next() == offset {
-            self.builder.push(effect);
+            self.builder.push(effect, self.reader);
         }
     }
 
@@ -122,7 +162,7 @@ impl<B: Block> Gap<B> {
         if !self.is_filled() {
             return Ok(Some(self.builder));
         }
-        summaries.add(self.builder).await.map_err(storage_fault)?;
+        summaries.add(self.builder, None).await.map_err(storage_fault)?;
         Ok(None)
     }
 }

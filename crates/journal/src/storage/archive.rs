@@ -36,7 +36,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_core::{Offset, payload_hash};
 use catga_host::Files;
 
 use self::records::RecordIter;
@@ -175,6 +175,17 @@ impl Archive {
     pub(crate) fn sealed_between(&self, first: u64, last: u64) -> &[SealedSegment] {
         let indexes = self.sealed_index_of(first).zip(self.sealed_index_of(last));
         indexes.and_then(|(from, to)| self.sealed.get(from..=to)).unwrap_or_default()
+    }
+
+    /// A number that changes with each compaction of a segment that has a record from `first` to `last`. It is zero if
+    /// none of these segments was compacted.
+    pub(crate) fn compaction_stamp(&self, first: u64, last: u64) -> u64 {
+        let later = &self.sealed[self.sealed.partition_point(|sealed| sealed.last < first)..];
+        let segments = later.iter().take_while(|sealed| sealed.first <= last);
+        // The greatest generation would not do: a node may carry out an earlier request after a later one.
+        segments.filter(|sealed| sealed.generation > 0).fold(0, |stamp: u64, sealed| {
+            payload_hash([stamp, sealed.generation].map(u64::to_le_bytes).as_flattened()).max(1)
+        })
     }
 
     /// The sealed segment that begins at `first`.

@@ -6,6 +6,7 @@ mod key_expiry;
 mod marks;
 mod memtable;
 mod range;
+mod stream_range;
 
 use std::sync::Arc;
 

@@ -51,6 +51,6 @@ const FORMAT: u32 = 1;
 /// disk, and enough to keep the number of syncs low.
 pub(crate) const SYNC_BYTES: u64 = 512 << 10;
 pub(crate) use self::single_frame::{
-    encode_whole, list_if_found, only_frame, remove_if_found, remove_with_extension, unfinished,
-    write_synced,
+    UNFINISHED, encode_whole, list_if_found, only_frame, remove_if_found, remove_with_extension,
+    unfinished, write_synced,
 };

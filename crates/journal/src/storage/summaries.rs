@@ -5,6 +5,7 @@
 mod causes;
 mod summary;
 mod terms;
+mod words;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -14,16 +15,37 @@ use catga_core::sorted::VecSet;
 use catga_host::Files;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::storage::segment::{AtPath, FileKind, SegmentError, read_whole, write_whole};
+use crate::storage::segment::{
+    AtPath, FileKind, SegmentError, UNFINISHED, read_whole, write_whole,
+};
 use crate::{EffectSearch, Search};
 
 pub(crate) use self::causes::Causes;
 use self::summary::Summary;
 pub(crate) use self::summary::{Block, SummaryBuilder};
 pub(crate) use self::terms::Terms;
+pub(crate) use self::words::Words;
 
 /// The extension of summaries without times, which earlier builds write. They are deleted and built again.
 const FORMER_EXTENSION: &str = ".summary";
+
+/// What the name of a file says: `FIRST-LAST`, or `FIRST-LAST-STAMP`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Span {
+    first: u64,
+    last: u64,
+    /// Tells which compactions the effects had been through. Only the files of words have one.
+    stamp: Option<u64>,
+}
+
+impl Span {
+    fn parse(stem: &str) -> Option<Self> {
+        let mut numbers = stem.splitn(3, '-').map(|text| u64::from_str_radix(text, 16));
+        let first = numbers.next()?.ok()?;
+        let last = numbers.next()?.ok()?;
+        Some(Self { first, last, stamp: numbers.next().transpose().ok()? })
+    }
+}
 
 /// The files of one kind of summary.
 #[derive(Debug)]
@@ -31,8 +53,8 @@ pub(crate) struct Summaries<B> {
     files: Arc<dyn Files>,
     dir: PathBuf,
     incarnation: u64,
-    /// The first and the last offset of each file. Listed at the first use, so that a start does not wait for it.
-    ranges: OnceLock<Mutex<VecSet<(u64, u64)>>>,
+    /// The span of each file. Listed at the first use, so that a start does not wait for it.
+    ranges: OnceLock<Mutex<VecSet<Span>>>,
     /// The summary that was read last: a reader queries it again after each page.
     recent: Mutex<Option<Arc<Summary<B>>>>,
 }
@@ -48,6 +70,37 @@ impl Summaries<Terms> {
     pub(crate) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
         let summary = (!search.is_for_all()).then(|| self.with(before.0.saturating_sub(1)));
         summary.flatten().map_or(before, |summary| summary.skip_before(before, search))
+    }
+}
+
+impl Summaries<Words> {
+    /// Skips the effects before `before` that lack the words of `search`. It reads at most one file.
+    pub(crate) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
+        let summary = self.with(before.0.saturating_sub(1));
+        summary.map_or(before, |summary| summary.skip_before(before, search))
+    }
+
+    /// Removes each file whose stamp is not the `stamp_of` its first and its last offset. True if there was any. The
+    /// gaps are summarized again. No [`add`](Self::add) may run meanwhile.
+    pub(crate) fn remove_outdated(&self, stamp_of: &dyn Fn(u64, u64) -> u64) -> bool {
+        let mut has_removed = false;
+        for name in self.files.list(&self.dir).unwrap_or_default() {
+            let (stem, extension) = name.split_at(name.find('.').unwrap_or(name.len()));
+            let Some(span) = Span::parse(stem) else { continue };
+            let is_outdated = if extension == Words::EXTENSION {
+                span.stamp != Some(stamp_of(span.first, span.last))
+            } else {
+                // A crash has left this file. Only the files of words have stamps.
+                span.stamp.is_some() && extension.strip_prefix('.') == Some(UNFINISHED)
+            };
+            // If the removal fails, the next call tries again.
+            if is_outdated && self.files.remove(&self.dir.join(&name)).is_ok() {
+                self.ranges().remove(&span);
+                *self.recent.lock() = None;
+                has_removed = true;
+            }
+        }
+        has_removed
     }
 }
 
@@ -72,7 +125,7 @@ impl<B: Block> Summaries<B> {
     /// The first offset that no summary covers, and the last one of that gap if a summary follows.
     pub(crate) fn first_gap(&self) -> (u64, Option<u64>) {
         let mut next = 1;
-        for (first, last) in self.ranges().iter() {
+        for Span { first, last, .. } in self.ranges().iter() {
             if *first > next {
                 return (next, Some(first - 1));
             }
@@ -81,14 +134,18 @@ impl<B: Block> Summaries<B> {
         (next, None)
     }
 
-    /// Stores a summary.
-    pub(crate) async fn add(&self, builder: SummaryBuilder<B>) -> Result<(), SegmentError> {
+    /// Stores a summary. A summary of words needs a `stamp`.
+    pub(crate) async fn add(
+        &self,
+        builder: SummaryBuilder<B>,
+        stamp: Option<u64>,
+    ) -> Result<(), SegmentError> {
         let summary = builder.finish();
-        let (first, last) = (summary.first(), summary.last());
+        let span = Span { first: summary.first(), last: summary.last(), stamp };
         self.files.create_dir(&self.dir).await.at(&self.dir)?;
-        let (path, payload) = (self.path(first, last), summary.encode());
+        let (path, payload) = (self.path(span), summary.encode());
         write_whole(&*self.files, &path, FileKind::Summary, self.incarnation, &payload).await?;
-        self.ranges().insert((first, last));
+        self.ranges().insert(span);
         Ok(())
     }
 
@@ -98,49 +155,48 @@ impl<B: Block> Summaries<B> {
         let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
         known.or_else(|| {
             let ranges = self.ranges();
-            let (first, last) = *ranges[..ranges.partition_point(|it| it.0 <= offset)].last()?;
+            let span = *ranges[..ranges.partition_point(|span| span.first <= offset)].last()?;
             drop(ranges);
-            let summary = Arc::new(self.read(first, (offset <= last).then_some(last)?)?);
+            let summary = Arc::new(self.read((offset <= span.last).then_some(span)?)?);
             *recent() = Some(Arc::clone(&summary));
             Some(summary)
         })
     }
 
     /// Reads a summary. One that is missing or corrupt leaves a gap, which is summarized again.
-    fn read(&self, first: u64, last: u64) -> Option<Summary<B>> {
-        let path = self.path(first, last);
+    fn read(&self, span: Span) -> Option<Summary<B>> {
+        let path = self.path(span);
         let found = match read_whole(&*self.files, &path, FileKind::Summary) {
             Err(error) if error.is_temporary() => return None,
             found => found.ok().flatten(),
         };
         let summary = found.filter(|(incarnation, _)| *incarnation == self.incarnation);
         let summary = summary.and_then(|(_, payload)| Summary::decode(&payload));
-        let summary = summary.filter(|summary| (summary.first(), summary.last()) == (first, last));
+        let summary =
+            summary.filter(|summary| (summary.first(), summary.last()) == (span.first, span.last));
         if summary.is_none() {
             tracing::warn!(path = %path.display(), "cannot read a summary of the history; building it again");
             // If the removal fails, a new summary replaces the file, or the next start detects it again.
             let _ = self.files.remove(&path);
-            self.ranges().remove(&(first, last));
+            self.ranges().remove(&span);
         }
         summary
     }
 
-    fn path(&self, first: u64, last: u64) -> PathBuf {
-        self.dir.join(format!("{first:016x}-{last:016x}{}", B::EXTENSION))
+    fn path(&self, Span { first, last, stamp }: Span) -> PathBuf {
+        let stamp = stamp.map(|stamp| format!("-{stamp:016x}")).unwrap_or_default();
+        self.dir.join(format!("{first:016x}-{last:016x}{stamp}{}", B::EXTENSION))
     }
 
-    fn ranges(&self) -> MutexGuard<'_, VecSet<(u64, u64)>> {
+    fn ranges(&self) -> MutexGuard<'_, VecSet<Span>> {
         let ranges = self.ranges.get_or_init(|| {
             // Summaries that are not listed are built again.
             let names = self.files.list(&self.dir).unwrap_or_default();
             for former in names.iter().filter(|name| name.ends_with(FORMER_EXTENSION)) {
                 let _ = self.files.remove(&self.dir.join(former));
             }
-            let number = |text| u64::from_str_radix(text, 16).ok();
-            let ranges = names.iter().filter_map(|name| {
-                let (first, last) = name.strip_suffix(B::EXTENSION)?.split_once('-')?;
-                Some((number(first)?, number(last)?))
-            });
+            let ranges =
+                names.iter().filter_map(|name| Span::parse(name.strip_suffix(B::EXTENSION)?));
             Mutex::new(ranges.collect())
         });
         ranges.lock()

@@ -5,7 +5,7 @@ mod settings;
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::spanned::Spanned;
-use syn::{Attribute, ImplItemFn, LitStr, ReturnType, Type};
+use syn::{Attribute, Expr, ImplItemFn, LitStr, ReturnType, Type};
 
 use self::settings::{Each, OnFailure, StartFrom, SubscriberSettings};
 use super::Block;
@@ -30,6 +30,7 @@ pub(super) struct Subscriber {
     from: Option<StartFrom>,
     imported_events: bool,
     on_failure: Option<OnFailure>,
+    retry: Option<Expr>,
     /// In seconds.
     attempt_timeout: Option<u64>,
     concurrency: Option<usize>,
@@ -114,6 +115,7 @@ impl Subscriber {
             from: settings.from,
             imported_events: settings.imported_events,
             on_failure: settings.on_failure,
+            retry: settings.retry,
             attempt_timeout: settings.attempt_timeout,
             concurrency: settings.concurrency,
             past_name: settings.past_name,
@@ -162,7 +164,9 @@ impl Subscriber {
                     ::core::option::Option::Some(::core::time::Duration::from_secs(#seconds));
             }
         });
-        let (concurrency, past_name) = (self.concurrency.iter(), self.past_name.iter());
+        let retry = self.retry.iter();
+        let concurrency = self.concurrency.iter();
+        let past_name = self.past_name.iter();
         let imported = self.imported_events.then(|| quote! { const IMPORTED_EVENTS: bool = true; });
         let assertion = self.assertion(root);
         let deliver = self.deliver(block);
@@ -179,6 +183,8 @@ impl Subscriber {
                     const FROM: #root::plumbing::StartFrom = #root::plumbing::StartFrom::#from;
                     #imported
                     #on_failure
+                    #(const RETRY: ::core::option::Option<#root::resilience::Retry> =
+                        ::core::option::Option::Some(#retry);)*
                     #attempt_timeout
                     #(const CONCURRENCY: usize = #concurrency;)*
                     #(const PAST_NAME: ::core::option::Option<&'static str> =

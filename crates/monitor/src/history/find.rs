@@ -1,21 +1,29 @@
 //! Finds what an id stands for.
+//!
+//! A search begins with shortcuts, such as the id as a key. Then three scans go on, page by page: the sends, the sagas,
+//! and the other events. The scan of the sagas is far ahead of the last one, since the summaries have their words.
 
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::{EffectSearch, Filter, Search};
-use catga_runtime::{
-    FoundSaga, Node, SagaFilter, SagaScope, SagaState, SearchText, Trails, payload_json,
-};
+use catga_runtime::{FoundSaga, Node, SagaFilter, SagaScope, SearchText, Trails, payload_json};
 use serde::Serialize;
 
 use super::cause_tree::NamedSaga;
+use super::find_cursor::FindCursor;
 use super::streams::{PAGE, StreamHead, recent_streams};
 use crate::ScanBudget;
 
-/// The number of matches at which each part of a page ends, and the number of sagas at which the page does.
+/// The number of matches at which each part of a page ends.
 const ITEMS_MAX: usize = 50;
-const SAGAS_MAX: usize = 10 * ITEMS_MAX;
+
+/// A first page that has found a saga by its key takes only one of this many parts of its time, which is 40 ms.
+const PARTS_AFTER_KEY: u32 = 20;
+
+/// The `next` of such a short page. The next page begins the search again with all its time, so it has all
+/// matches of the short page too. The command line knows this text.
+const AFTER_KEY: &str = "start";
 
 /// The number of effects after an event within which a saga that it causes is expected to begin.
 const NEAR: u64 = 500;
@@ -31,7 +39,8 @@ const SENDS: &str = "catga.send/";
 pub struct FoundIds {
     /// The streams with this name or this key.
     pub streams: Vec<StreamHead>,
-    /// The sagas with this key, caller or value. The first page begins with open ones, which later pages may repeat.
+    /// The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
+    /// ones. Later pages may repeat them.
     pub sagas: Vec<NamedSaga>,
     /// The same sagas, with their states and what has matched.
     #[cfg_attr(feature = "schemas", schema(schema_with = saga_items))]
@@ -61,7 +70,7 @@ fn saga_items() -> utoipa::openapi::Array {
     utoipa::openapi::Array::new(utoipa::openapi::Ref::from_schema_name("CatgaSagaItem"))
 }
 
-/// The first page of [`find_id_from`].
+/// The first page of [`find_id_from`], which takes all its time even if a saga has the key `id`.
 ///
 /// # Errors
 /// When the journal cannot be read.
@@ -71,13 +80,13 @@ pub async fn find_id(
     categories: Vec<String>,
     budget: &ScanBudget,
 ) -> Result<FoundIds, Fault> {
-    find_id_from(node, id, "", categories, budget).await
+    find_id_from(node, id, AFTER_KEY, categories, budget).await
 }
 
 /// Searches the sends and the history for `id`. `from` is empty, or the `next` of the former page.
 ///
-/// The first page also tries the shortcuts: `id` as a key, open sagas and old ones. `categories` are tried besides
-/// those that the program declares or has used lately.
+/// The first page also tries the shortcuts: `id` as a key, and open sagas. `categories` are tried besides those that
+/// the program declares or has used lately. If a saga has the key `id`, the first page returns at once.
 ///
 /// # Errors
 /// When the journal cannot be read, or `from` is of another list.
@@ -90,26 +99,35 @@ pub fn find_id_from<'a>(
 ) -> BoxFuture<'a, Result<FoundIds, Fault>> {
     Box::pin(async move {
         let mut found = FoundIds { complete: true, ..FoundIds::default() };
-        let (text, bare) = (SearchText::new(id), SearchText::bare(id));
-        if from.is_empty() {
+        let text = SearchText::new(id);
+        let bare = SearchText::bare(id);
+        let is_start = from.is_empty() || from == AFTER_KEY;
+        if is_start {
+            let keys = VecSet::from_iter(SearchText::spellings(id));
+            found.add_sagas(node.sagas().with_keys(&keys, ITEMS_MAX).await?);
+        }
+        let is_short = from.is_empty() && !found.sagas.is_empty();
+        let budget = &budget.part(if is_short { PARTS_AFTER_KEY } else { 1 });
+
+        let mut cursor = if is_start {
             found.add_keys(node, id, categories, &budget.part(16)).await?;
             found.add_message(node, bare, &budget.part(2)).await?;
-            found.add_open_sagas(node, bare, budget).await?;
+            if !is_short {
+                found.add_open_sagas(node, bare, &budget.part(2)).await?;
+            }
             found.add_correlated(node, bare, &budget.part(4)).await?;
-        }
-        // The cursor is an offset, followed by `/` and the name of a send until all sends are read.
-        let (before, mut send) = match from.split_once('/') {
-            Some((before, send)) => (before, Some(send.to_owned())),
-            None => (from, from.is_empty().then(String::new)),
+            FindCursor::start(node.position().offset)
+        } else {
+            FindCursor::parse(from)?
         };
-        found.add_sends(node, &text, &mut send, &budget.part(4)).await?;
-        let part = budget.part(if from.is_empty() { 3 } else { 1 });
-        let before = found.add_history(node, &text, before, &part).await?;
-        if from.is_empty() && before.is_some() {
-            found.add_old(node, bare, budget).await?;
-        }
-        found.next = send.map(|it| format!("{}/{it}", before.as_deref().unwrap_or("0"))).or(before);
+        found.add_scans(node, &text, &mut cursor, budget).await?;
+
+        found.next = cursor.text();
         found.complete &= found.next.is_none();
+        // The shortcuts have had little time, and may have missed an old correlation id or an open saga.
+        if is_short && !found.complete {
+            found.next = Some(AFTER_KEY.to_owned());
+        }
         // A key such as `17-2-5` reads as a position too.
         let is_other =
             !found.streams.is_empty() || !found.sagas.is_empty() || !found.events.is_empty();
@@ -118,8 +136,7 @@ pub fn find_id_from<'a>(
         let position = numbered.map_or(bare, |it| it.0).to_lowercase().parse::<Position>().ok();
         let position =
             position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
-        found.position =
-            found.position.or(position.filter(|_| from.is_empty()).map(|it| it.to_string()));
+        found.position = found.position.or(position.filter(|_| is_start).map(|it| it.to_string()));
         Ok(found)
     })
 }
@@ -130,6 +147,38 @@ fn message_id(text: &str) -> Option<MessageId> {
 }
 
 impl FoundIds {
+    /// Divides the time among the scans that have not ended, and moves `cursor` past what they have read.
+    async fn add_scans(
+        &mut self,
+        node: &Node,
+        text: &SearchText,
+        cursor: &mut FindCursor,
+        budget: &ScanBudget,
+    ) -> Result<(), Fault> {
+        self.add_sends(node, text, &mut cursor.send, &budget.part(4)).await?;
+        let for_events = budget.part(if cursor.has_sagas() { 4 } else { 1 });
+        self.add_events(node, text, cursor, &for_events).await?;
+        if !cursor.has_sagas() {
+            return Ok(());
+        }
+
+        let mut filter = SagaFilter::default();
+        filter.scope = SagaScope::All;
+        filter.text = Some(text.clone());
+        let for_sagas = budget.part(if self.streams.is_empty() { 1 } else { 2 });
+        let from = cursor.sagas.0.to_string();
+        let page = node.sagas().find(&filter, &from, ITEMS_MAX, &|| for_sagas.is_spent()).await?;
+        cursor.sagas = Offset(page.next.and_then(|next| next.parse().ok()).unwrap_or(0));
+        self.examined = page.examined;
+        self.add_sagas(page.items);
+        if cursor.has_sagas() {
+            // The history is searched only as far as the slower scan has come. These times sort as texts.
+            self.back_to = self.back_to.take().max(page.back_to.map(|time| time.to_string()));
+        }
+        // Even a scan that has ended misses the saga of `order/1014`, whose input has only `1014`.
+        self.add_sagas_near_streams(node, budget).await
+    }
+
     async fn add_keys(
         &mut self,
         node: &Node,
@@ -203,10 +252,13 @@ impl FoundIds {
         Ok(())
     }
 
-    /// Looks for sagas around the first and the last event of each found stream, and then by the keys of ended ones.
-    async fn add_old(&mut self, node: &Node, id: &str, budget: &ScanBudget) -> Result<(), Fault> {
-        let (mut near, mut ended) = (SagaFilter::default(), SagaFilter::default());
-        (ended.state, ended.key) = (Some(SagaState::Ended), id.to_owned());
+    /// Looks for sagas around the first and the last event of each found stream.
+    async fn add_sagas_near_streams(
+        &mut self,
+        node: &Node,
+        budget: &ScanBudget,
+    ) -> Result<(), Fault> {
+        let mut near = SagaFilter::default();
         for head in self.streams.clone() {
             let name = StreamName::from_stored(head.stream.as_str());
             (near.scope, near.text) = (SagaScope::All, Some(SearchText::new(&name.key())));
@@ -217,12 +269,6 @@ impl FoundIds {
                 let page = node.sagas().find(&near, &from, ITEMS_MAX, &|| part.is_spent()).await?;
                 self.add_sagas(page.items);
             }
-        }
-        let mut next = Some(String::new());
-        while let Some(from) = next.filter(|_| !budget.is_spent()) {
-            let page = node.sagas().find(&ended, &from, ITEMS_MAX, &|| budget.is_spent()).await?;
-            self.add_sagas(page.items.into_iter().filter(|it| it.summary.key == id).collect());
-            next = page.next.filter(|_| self.saga_items.len() < SAGAS_MAX);
         }
         Ok(())
     }
@@ -265,35 +311,48 @@ impl FoundIds {
         Ok(())
     }
 
-    /// Returns where the next page begins.
-    async fn add_history(
+    /// Searches the events of the program's own streams, and moves `cursor` past those that it has read.
+    async fn add_events(
         &mut self,
         node: &Node,
         text: &SearchText,
-        from: &str,
+        cursor: &mut FindCursor,
         budget: &ScanBudget,
-    ) -> Result<Option<String>, Fault> {
-        let (mut filter, is_spent) = (SagaFilter::default(), || budget.is_spent());
-        (filter.scope, filter.text) = (SagaScope::All, Some(text.clone()));
-        let mut visit = |event: &RecordedEvent| {
-            let stream = event.meta.stream.as_str();
-            if stream.starts_with("catga.") {
-                return false;
+    ) -> Result<(), Fault> {
+        let journal = Trails(node).journal();
+        let mut back_to = None;
+        'reads: while cursor.has_events() {
+            let page = journal.page_before(cursor.events, &Filter::All, PAGE).await?;
+            for event in &page.events {
+                // The cursor is an offset, so a full page can end only between two effects.
+                if self.events.len() >= ITEMS_MAX && event.meta.position.offset < cursor.events {
+                    break 'reads;
+                }
+                cursor.events = event.meta.position.offset;
+                back_to = Some(event.meta.at);
+                self.add_event(text, event);
             }
-            let matched = text.match_in_json("event", &payload_json(&event.payload));
-            let matched = matched.or_else(|| text.match_in_origin(&event.meta));
-            let is_new = matched.is_some()
-                && !self.streams.iter().chain(&self.events).any(|it| it.stream == stream);
-            self.events.extend(is_new.then(|| StreamHead { matched, ..event.into() }));
-            is_new
-        };
-        let page = node
-            .sagas()
-            .find_in_history(&filter, from, ITEMS_MAX, &is_spent, Some(&mut visit))
-            .await?;
-        (self.examined, self.back_to) = (page.examined, page.back_to.map(|it| it.to_string()));
-        self.add_sagas(page.items);
-        Ok(page.next)
+            cursor.events = page.upto;
+            // The time is checked after a read, so that each page makes progress.
+            if budget.is_spent() {
+                break;
+            }
+        }
+        self.back_to = back_to.map(|time| time.to_string());
+        Ok(())
+    }
+
+    fn add_event(&mut self, text: &SearchText, event: &RecordedEvent) {
+        let stream = event.meta.stream.as_str();
+        if stream.starts_with("catga.") {
+            return;
+        }
+        let matched = text.match_in_json("event", &payload_json(&event.payload));
+        let matched = matched.or_else(|| text.match_in_origin(&event.meta));
+        let mut known = self.streams.iter().chain(&self.events);
+        if matched.is_some() && !known.any(|head| head.stream == stream) {
+            self.events.push(StreamHead { matched, ..event.into() });
+        }
     }
 
     async fn add_correlated(

@@ -85,6 +85,8 @@ pub struct Reader {
     pub kind: String,
     /// The effects that it has not processed.
     pub behind: u64,
+    /// How long the oldest event or row of a subscriber or a bridge has waited; null if none waits, or it is unknown.
+    pub backlog_age_s: Option<u64>,
     /// The dead letters of a subscriber or a bridge.
     pub dead_letters: usize,
     /// The events that wait behind those.
@@ -117,6 +119,22 @@ pub struct Jobs {
     pub waiting_sends: u64,
     /// The sends that are dead letters.
     pub dead_sends: u64,
+    /// The commands with sends that are due, the oldest first. A node with an older build reports none.
+    #[serde(default)]
+    pub backlogs: Vec<SendBacklog>,
+}
+
+/// The sends of one command that are due and have not ended, also if they are paused.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaSendBacklog))]
+#[serde(rename_all = "camelCase")]
+pub struct SendBacklog {
+    /// The name of the command.
+    pub command: String,
+    /// Their number.
+    pub count: u64,
+    /// How long the oldest has been due.
+    pub age_s: u64,
 }
 
 /// The open sagas of one command in one state.
@@ -177,6 +195,7 @@ impl NodeReport {
     /// Returns the kinds of the bridges and tables by their names.
     fn read_metrics(&mut self, text: &str) -> VecMap<String, String> {
         let (mut kinds, mut sagas) = (VecMap::new(), Vec::new());
+        let mut backlogs = VecMap::<String, SendBacklog>::new();
         for sample in samples(text) {
             let (label, value) = (|name| sample.label(name).into_owned(), sample.value as u64);
             let system =
@@ -201,6 +220,10 @@ impl NodeReport {
                     self.jobs.get_or_insert_default().waiting_sends = value;
                 }
                 "sends" => self.jobs.get_or_insert_default().dead_sends = value,
+                "send_backlog" => backlogs.entry(label("command")).or_default().count = value,
+                "send_backlog_age_seconds" => {
+                    backlogs.entry(label("command")).or_default().age_s = value;
+                }
                 "work_waited_seconds"
                     if matches!(&*label("kind"), "inbox" | "outbox" | "table") =>
                 {
@@ -214,6 +237,12 @@ impl NodeReport {
         sort_by(&mut sagas, |a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
         if let Some(jobs) = &mut self.jobs {
             jobs.sagas = sagas;
+            for (command, backlog) in backlogs {
+                if backlog.count > 0 {
+                    jobs.backlogs.push(SendBacklog { command, ..backlog });
+                }
+            }
+            sort_by_key(&mut jobs.backlogs, |backlog| Reverse(backlog.age_s));
         }
         kinds
     }
@@ -224,6 +253,7 @@ fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
         name: name.to_owned(),
         kind: kinds.get(name).map_or(kind, String::as_str).to_owned(),
         behind,
+        backlog_age_s: None,
         dead_letters: 0,
         parked: 0,
         is_stopped,
@@ -232,7 +262,13 @@ fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
     for it in node.subscribers().iter().filter(|it| it.is_owner) {
         let is_paused = matches!(it.state, SubscriberState::Paused { .. });
         let reader = reader(it.name, "subscriber", it.behind, is_paused);
-        all.push(Reader { dead_letters: it.dead_letters, parked: it.parked, ..reader });
+        let backlog_age_s = it.backlog_age.map(|age| age.as_secs());
+        all.push(Reader {
+            backlog_age_s,
+            dead_letters: it.dead_letters,
+            parked: it.parked,
+            ..reader
+        });
     }
     for it in &node.projections() {
         all.push(reader(it.name, "projection", it.behind, it.quarantined.is_some()));

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{WAIT, millis};
 use crate::answers::answered;
-use crate::{FailedRequest, MissingNode, Monitor};
+use crate::requests::causes::Cause;
+use crate::{MissingNode, Monitor};
 
 const SLOW: Question = Question { name: "slow", bytes_max: 1 << 20, wait: WAIT };
 
@@ -16,7 +17,7 @@ const SLOW: Question = Question { name: "slow", bytes_max: 1 << 20, wait: WAIT }
 #[serde(rename_all = "camelCase")]
 pub struct SlowCommands {
     slow: Vec<Command>,
-    /// Those that ended in a fault, and the last failure of each route. A rejection is no fault.
+    /// Those that ended in a fault, and the last failure of each route for each cause. A rejection is no fault.
     failed: Vec<Command>,
     #[serde(flatten)]
     totals: Totals,
@@ -51,6 +52,9 @@ struct Command {
     /// The text of its fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// For a route, that text without numbers, ids and quoted parts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
 }
 
 /// All that a viewer gets of a command.
@@ -71,6 +75,9 @@ struct Summary {
     stages: Vec<Stage>,
     /// The node that ran it, if that is another one.
     forwarded_to: Option<String>,
+    /// For a route, the requests that have failed for this cause since the node has started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    count: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -110,9 +117,11 @@ pub(super) fn answer(monitor: &Monitor) {
             list.commands.into_iter().map(|noted| Command::of(name.as_str(), noted)).collect()
         };
         let mut failed = listed(failed);
-        for it in &monitor.recorder().requests.lock().routes {
-            let last = it.last.clone().filter(|_| message.iter().all(|name| *name == it.route));
-            failed.extend(last.map(|last| Command::of_request(node, &it.route, last)));
+        for health in &monitor.recorder().requests.lock().routes {
+            if message.as_ref().is_none_or(|name| *name == health.route) {
+                let causes = health.causes.0.iter();
+                failed.extend(causes.map(|cause| Command::of_route(node, &health.route, cause)));
+            }
         }
         newest_first(&mut failed);
         failed.truncate(most);
@@ -153,18 +162,21 @@ fn newest_first(list: &mut [Command]) {
 }
 
 impl Command {
-    fn of_request(node: &Node, route: &str, failed: FailedRequest) -> Self {
+    fn of_route(node: &Node, route: &str, cause: &Cause) -> Self {
+        let failed = cause.example.clone();
         let summary = Summary {
             node: node.name().to_string(),
             message: route.to_owned(),
             at_ms: failed.at_ms,
             duration_ms: millis(failed.took),
             fault: Some(failed.code),
+            count: Some(cause.count),
             ..Summary::default()
         };
         let trace_id = failed.trace.map(|trace| format!("{trace:032x}"));
         let error = failed.text.map(|text| Performance::of(node).shown_error(text));
-        Self { summary, message_id: None, position: None, trace_id, error }
+        let cause = error.as_deref().map(Performance::cause_of);
+        Self { summary, message_id: None, position: None, trace_id, error, cause }
     }
 
     fn of(node: &str, noted: NotedCommand) -> Self {
@@ -182,11 +194,13 @@ impl Command {
                 fault: fault.map(|code| code.as_str().to_owned()),
                 stages: stages.collect(),
                 forwarded_to: noted.forwarded_to.map(|node| node.to_string()),
+                count: None,
             },
             message_id: noted.id.map(|id| id.to_string()),
             position: noted.position.map(|position| position.to_string()),
             trace_id: noted.trace.map(|trace| format!("{trace:032x}")),
             error,
+            cause: None,
         }
     }
 }

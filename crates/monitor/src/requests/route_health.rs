@@ -6,6 +6,7 @@ use catga_core::Timestamp;
 use catga_runtime::{Finding, FindingCode};
 use serde::{Deserialize, Serialize};
 
+use super::causes::Causes;
 use crate::series::store::FINE;
 use crate::{Build, FailedRequest};
 
@@ -46,6 +47,7 @@ pub(crate) struct RouteHealth {
     pub(crate) past: RoutePast,
     /// On a node with root keys, its text is encrypted.
     pub(crate) last: Option<FailedRequest>,
+    pub(crate) causes: Causes,
     /// The requests of the present step.
     pub(super) done: f32,
     pub(super) failed: f32,

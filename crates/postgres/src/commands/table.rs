@@ -29,12 +29,23 @@ const CLEANED_ROWS_MAX: usize = 2000;
 /// The rows that one statement reads while all rows wait. The inbox may have room for only one.
 const PASSED_ROWS_MAX: usize = 8192;
 
+/// The SQL expression for the options of a row, as JSON. They follow a line break in the column `inbox`.
+pub(super) const OPTIONS: &str = r"nullif(split_part(inbox, E'\n', 2), '')";
+
+/// The SQL expression for the text `true` if the schema knows options. That of an earlier release does not.
+const HAS_OPTIONS: &str = "(to_regproc('catga.next_rows') is not null)::text";
+
 pub(super) struct Table {
     pub(super) server: Arc<Server>,
     session: Session,
     /// As a literal.
     inbox: String,
     is_default: bool,
+    /// The SQL condition that a row is for this inbox.
+    pub(super) is_own: String,
+    takes_options: bool,
+    /// True if the schema knew options at the last statement.
+    has_options: bool,
     journal: i64,
     /// The incarnation of the journal before all restores.
     origin: i64,
@@ -62,6 +73,8 @@ pub(super) struct Progress {
 struct Page {
     rows: Vec<ReadRow>,
     snapshot: String,
+    /// True if the schema knows options.
+    has_options: bool,
 }
 
 struct ReadRow {
@@ -88,11 +101,13 @@ impl Progress {
         let mut next = None;
         for row in page.rows {
             let n = row.id.n;
-            match row.message.key.as_deref() {
-                Some(key) if row.is_unknown => self.waiting.add(key, n),
-                None if row.is_unknown => {}
-                Some(key) if self.waiting.holds_up(key, n) => {}
-                _ => ready.push((row.id, row.message)),
+            let keys = CommandRow::order_keys(&row.message);
+            if row.is_unknown || keys.iter().any(|key| self.waiting.holds_up(key, n)) {
+                for key in &keys {
+                    self.waiting.add(key, n);
+                }
+            } else {
+                ready.push((row.id, row.message));
             }
             next = n.checked_add(1);
             if ready.len() == room {
@@ -111,11 +126,18 @@ impl Table {
         consumer: &Consumer,
     ) -> Result<Self, Unavailable> {
         let server = commands.database.log_server().map_err(Unavailable::new)?;
+        let inbox = quoted(consumer.inbox, '\'');
+        let is_default = commands.is_default;
         Ok(Self {
             session: server.open(true).await.map_err(Unavailable::new)?,
             server,
-            inbox: quoted(consumer.inbox, '\''),
-            is_default: commands.is_default,
+            is_own: format!(
+                r"coalesce(nullif(split_part(inbox, E'\n', 1), '') = {inbox}, {is_default})"
+            ),
+            inbox,
+            is_default,
+            takes_options: consumer.takes_options,
+            has_options: false,
             journal: consumer.incarnation.cast_signed(),
             origin: consumer.restores.first().map_or(consumer.incarnation, |it| it.0).cast_signed(),
             is_unknown: is_unknown(consumer),
@@ -129,9 +151,12 @@ impl Table {
         let ends = array(restores.iter().map(|(_, offset)| offset));
         let generation = write_back::generation(journal.cast_unsigned());
         let sql = format!(
-            "select {generation}, catga.claim({inbox}, {is_default}, {journal}, {formers}, {ends})"
+            "select {generation}, {HAS_OPTIONS}, catga.claim({inbox}, {is_default}, {journal}, {formers}, {ends})"
         );
-        self.generation = self.value(&sql).await?.ok_or_else(unreadable_row)?;
+        let found = self.run(&sql).await?;
+        let row = found.first().ok_or_else(unreadable_row)?;
+        row.get(0).ok_or_else(unreadable_row)?.clone_into(&mut self.generation);
+        self.has_options = row.get(1) == Some("true");
         Ok(())
     }
 
@@ -142,7 +167,7 @@ impl Table {
 
     /// Reads the next rows that are not `held` and need not wait, until it has so many `rows` or `bytes`.
     pub(super) async fn poll(
-        &self,
+        &mut self,
         progress: &mut Progress,
         held: impl Iterator<Item = &Uuid>,
         (rows, bytes): (usize, usize),
@@ -151,6 +176,12 @@ impl Table {
         let mut limit = rows;
         loop {
             let page = self.read(progress, &held, limit, bytes).await?;
+            // The team has just applied a newer schema, so the page may lack rows with options.
+            if page.has_options != self.has_options {
+                self.has_options = page.has_options;
+                *progress = Progress::START;
+                continue;
+            }
             let bytes_read: usize = page.rows.iter().map(|row| row.bytes).sum();
             let is_full = page.rows.len() == limit || bytes_read >= bytes;
             let ready = progress.advance(page, is_full, rows);
@@ -174,14 +205,22 @@ impl Table {
         let from = progress.unread_from.map_or_else(|| "null".to_owned(), |n| n.to_string());
         let seen = quoted(&progress.snapshot, '\'');
         let generation = write_back::generation(self.journal.cast_unsigned());
+        let arguments = format!(
+            "{inbox}, {is_default}, {from}, nullif({seen}, '')::pg_snapshot, {held}, {rows}, {bytes}"
+        );
+        let source = if self.has_options {
+            format!("catga.next_rows({arguments}, {})", self.takes_options)
+        } else {
+            format!("catga.poll({arguments})")
+        };
         // One statement, so that the snapshot is that of the rows.
         let sql = format!(
             "select n, id, key, case when not ({is_unknown}) then body end, name, version, traceparent, principal,
-                 octet_length(body)
-             from catga.poll({inbox}, {is_default}, {from}, nullif({seen}, '')::pg_snapshot, {held}, {rows}, {bytes})
+                 {OPTIONS}, octet_length(body)
+             from {source}
              union all select null, null, pg_current_snapshot()::text,
                  (select name from catga.inboxes where (name, origin) = ({inbox}, {origin})),
-                 {generation}, null, null, null, null
+                 {generation}, null, {HAS_OPTIONS}, null, null, null
              order by n"
         );
         let mut found = self.run(&sql).await?;
@@ -194,16 +233,17 @@ impl Table {
         }
         let snapshot = last.get(2).ok_or_else(unreadable_row)?.to_owned();
         let rows: Option<Vec<_>> = found.iter().map(read_row).collect();
-        Ok(Page { rows: rows.ok_or_else(unreadable_row)?, snapshot })
+        let has_options = last.get(6) == Some("true");
+        Ok(Page { rows: rows.ok_or_else(unreadable_row)?, snapshot, has_options })
     }
 
     pub(super) async fn has_row(&self, key: &str) -> Result<bool, Unavailable> {
-        let Self { inbox, is_default, .. } = self;
+        let is_own = &self.is_own;
         // A client of the program may choose the key, so none of its characters enters the statement.
         let bytes: Vec<_> = key.bytes().map(|byte| format!("{byte:02x}")).collect();
         let sql = format!(
             "select n from catga.commands
-             where coalesce(inbox = {inbox}, {is_default}) and convert_to(key, 'UTF8') = decode('{}', 'hex') limit 1",
+             where {is_own} and convert_to(key, 'UTF8') = decode('{}', 'hex') limit 1",
             bytes.concat()
         );
         Ok(self.value(&sql).await?.is_some())
@@ -211,10 +251,10 @@ impl Table {
 
     /// The oldest rows that the inbox cannot read.
     pub(super) async fn waiting(&self) -> Result<Option<WaitingRows>, Unavailable> {
-        let Self { inbox, is_default, is_unknown, .. } = self;
+        let Self { is_own, is_unknown, .. } = self;
         let sql = format!(
             "select left(name, 200), version, count(*) from catga.commands
-             where coalesce(inbox = {inbox}, {is_default}) and {is_unknown}
+             where {is_own} and {is_unknown}
              group by 1, 2 order by min(n) limit 1"
         );
         let found = self.run(&sql).await?;
@@ -270,7 +310,7 @@ impl Table {
         Ok(rows.first().and_then(|row| row.get(0)).map(str::to_owned))
     }
 
-    async fn run(&self, statement: &str) -> Result<Vec<SimpleQueryRow>, Unavailable> {
+    pub(super) async fn run(&self, statement: &str) -> Result<Vec<SimpleQueryRow>, Unavailable> {
         let sql = format!("{SETTINGS}; {statement}");
         let answer =
             self.server.thread.timeout(ANSWER_TIMEOUT, self.session.client.simple_query(&sql));
@@ -296,12 +336,12 @@ fn read_row(row: &SimpleQueryRow) -> Option<ReadRow> {
     message.id = text(1);
     message.key = text(2);
     message.body = text(3).unwrap_or_default().into();
-    for (column, name) in
-        (4..).zip(["type", CommandRow::VERSION, "traceparent", CommandRow::PRINCIPAL])
-    {
+    let attributes =
+        ["type", CommandRow::VERSION, "traceparent", CommandRow::PRINCIPAL, CommandRow::OPTIONS];
+    for (column, name) in (4..).zip(attributes) {
         message.attributes.extend(text(column).map(|value| (name.to_owned(), value)));
     }
-    let bytes = row.get(8)?.parse().ok()?;
+    let bytes = row.get(9)?.parse().ok()?;
     Some(ReadRow { id, bytes, is_unknown: row.get(3).is_none(), message })
 }
 
@@ -310,7 +350,7 @@ fn array(values: impl Iterator<Item: Display>) -> String {
     format!("'{{{}}}'", values.map(|it| it.to_string()).collect::<Vec<_>>().join(","))
 }
 
-fn unreadable_row() -> Unavailable {
+pub(super) fn unreadable_row() -> Unavailable {
     wrong_schema("a row is unreadable")
 }
 

@@ -18,7 +18,8 @@ pub(super) fn is_unknown(consumer: &Consumer) -> String {
     format!("{sql} else {} end", consumer.waits_for_others)
 }
 
-/// The number of the first unknown row of each key, so that the later rows of the key wait behind it.
+/// The number of the first waiting row of each [key or name](catga_broker::CommandRow::order_keys), so that the later
+/// rows with that key or name wait behind it.
 ///
 /// The table has no index of keys, so PostgreSQL would read all waiting rows for each poll. This map has no limit,
 /// since a limit would stop the inbox. It keeps only a hash of each key, which makes an entry 16 bytes.
@@ -33,7 +34,7 @@ impl WaitingKeys {
         *first = n.min(*first);
     }
 
-    /// True if the row `n` of `key` comes after an unknown row.
+    /// True if the row `n` of `key` comes after a waiting row.
     pub(super) fn holds_up(&self, key: &str, n: i64) -> bool {
         self.0.get(&hash(key)).is_some_and(|first| *first < n)
     }

@@ -67,12 +67,17 @@ pub(crate) enum DeadLetterRequest {
     Discard,
 }
 
-/// The precondition of a request: the dead letter is idle (not being retried), and has not changed since the operator
-/// looked at it.
+/// The precondition of a request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ExpectedDeadLetter {
-    /// The number of attempts that the operator has seen. If `None`, the dead letter only has to be idle.
-    pub(crate) attempts: Option<u32>,
+pub(crate) enum ExpectedDeadLetter {
+    /// The dead letter is not being retried, and has not changed since the operator looked at it.
+    Idle {
+        /// The number of attempts that the operator has seen. If `None`, the dead letter only has to be idle.
+        attempts: Option<u32>,
+    },
+    /// No retry of the dead letter is unfinished. The attempts of an outage do not count: a program that discards each
+    /// failed mail would otherwise be refused for as long as the mail server is down.
+    WithoutRetry,
 }
 
 impl ExpectedDeadLetter {
@@ -82,37 +87,48 @@ impl ExpectedDeadLetter {
         letter: Option<&DeadLetter>,
         request: DeadLetterRequest,
     ) -> Result<(), Fault> {
-        match self.obstacle(letter, request) {
+        let attempts = match self {
+            Self::Idle { attempts } => attempts,
+            Self::WithoutRetry if request == DeadLetterRequest::Retry => None,
+            Self::WithoutRetry if letter.is_some_and(DeadLetter::has_attempts_left) => {
+                // A retryable fault, so that a subscriber which asks for the discard asks again.
+                let why = "the dead letter is being retried; discard it when that has ended";
+                return Err(Fault::new(FaultCode::Contention, why).of_call());
+            }
+            Self::WithoutRetry => return Ok(()),
+        };
+        match Self::obstacle(attempts, letter, request) {
             None => Ok(()),
             Some(why) => Err(Fault::new(FaultCode::WrongState, why).of_call()),
         }
     }
 
-    /// Why `request` must be rejected, if it must.
+    /// Why `request` must be rejected, if it must. The operator has seen the dead letter with these `attempts`.
     fn obstacle(
-        self,
+        attempts: Option<u32>,
         letter: Option<&DeadLetter>,
         request: DeadLetterRequest,
     ) -> Option<&'static str> {
         // If the dead letter is missing or discarded, reject the request only if it names a number of attempts. That
         // number shows that the operator expects the dead letter to be still there.
-        let was_seen = self.attempts.is_some();
+        let was_seen = attempts.is_some();
         let Some(letter) = letter else {
             let why = "the event is no longer a dead letter: it was delivered or discarded";
             return was_seen.then_some(why);
         };
         if letter.request == Some(DeadLetterRequest::Discard) {
-            return was_seen.then_some("a discard of the dead letter is recorded already");
+            let is_refused = was_seen || request == DeadLetterRequest::Retry;
+            return is_refused.then_some("a discard of the dead letter is recorded already");
         }
 
         if letter.is_retried && request == DeadLetterRequest::Discard {
             Some(
                 "the dead letter is being retried, so an attempt may be running. Wait until the retry has ended, or \
-                 use `letters NAME discard --force`, after which the attempt may still complete",
+                 use `letters discard --force`, after which the attempt may still complete",
             )
         } else if letter.request.is_some() {
             Some("the dead letter is being retried already")
-        } else if self.attempts.is_some_and(|seen| seen != letter.attempts) {
+        } else if attempts.is_some_and(|seen| seen != letter.attempts) {
             Some(
                 "the dead letter has another number of attempts: it was retried, and has failed again",
             )

@@ -119,6 +119,16 @@ impl RetryHints {
         }
     }
 
+    /// True if the error is not the work's own, and so uses up no attempt of a `Retry`: the node is unavailable, or has
+    /// no room for the work. An `overloaded` that a handler returns, as for a provider's 429, does use one up.
+    pub(crate) fn is_of_node(self) -> bool {
+        match self.outage() {
+            Some(Outage::Unavailable) => true,
+            Some(Outage::Overload) => self.reason == Some(Reason::Queued),
+            None => false,
+        }
+    }
+
     /// True for [`Outage::Unavailable`]: items keep waiting however long the error lasts, and are never given up.
     pub(crate) fn is_node_outage(self) -> bool {
         self.outage() == Some(Outage::Unavailable)

@@ -5,6 +5,7 @@
 
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod words;
 
 use catga_core::EventMeta;
 use serde_json::{Map, Number, Value};
@@ -144,17 +145,12 @@ impl SearchText {
     }
 
     fn match_in_object(&self, name: &str, fields: &Map<String, Value>) -> Option<String> {
-        // Personal data is stored as an object with the two fields `person` and `encrypted`.
-        let is_personal = fields.len() == 2 && fields.contains_key("person");
         // A map is stored like a struct, so the key of a map cannot be told from the name of a field. Keys are
         // therefore searched only if the text is not a plain word. Otherwise a search for `total` would find every
         // event that has such a field.
-        let is_plain_word = self.forms[0]
-            .chars()
-            .all(|character| character.is_alphabetic() || "_-".contains(character));
+        let is_plain_word = is_plain_word(&self.forms[0]);
 
-        let mut readable = fields.iter().filter(|(key, _)| !is_personal || *key != "encrypted");
-        readable.find_map(|(key, value)| {
+        readable_fields(fields).find_map(|(key, value)| {
             if !is_plain_word && self.forms.iter().any(|form| form.eq_ignore_ascii_case(key)) {
                 return Some(format!("{name}: {key}"));
             }
@@ -164,6 +160,23 @@ impl SearchText {
             }
         })
     }
+}
+
+/// The fields of an object, without the encrypted bytes of personal data.
+fn readable_fields(fields: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
+    // Personal data is stored as an object with the two fields `person` and `encrypted`.
+    let is_personal = fields.len() == 2 && fields.contains_key("person");
+    fields.iter().filter(move |(key, _)| !is_personal || *key != "encrypted")
+}
+
+/// True if `text` looks like the name of a field, such as `unit_price`.
+fn is_plain_word(text: &str) -> bool {
+    text.chars().all(|character| character.is_alphabetic() || "_-".contains(character))
+}
+
+/// True if `character` forms one word with such characters beside it.
+fn continues_word(character: char) -> bool {
+    character.is_alphanumeric() && !is_unspaced(character)
 }
 
 /// True if `word`, which was found at the byte `start` of `value`, is not just a part of a longer word.
@@ -177,7 +190,6 @@ fn is_whole_word(value: &str, start: usize, word: &str) -> bool {
         after = after.trim_start_matches('.');
     }
 
-    let continues_word = |character: char| character.is_alphanumeric() && !is_unspaced(character);
     let starts_at_boundary = word.starts_with(is_unspaced) || !before.ends_with(continues_word);
     let ends_at_boundary = word.ends_with(is_unspaced) || !after.starts_with(continues_word);
     starts_at_boundary && ends_at_boundary

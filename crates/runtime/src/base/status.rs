@@ -118,8 +118,11 @@ pub struct SubscriberStatus {
     /// The number of effects after the cursor. For an inbox that reads a broker's topic, it is the known backlog of
     /// messages.
     ///
-    /// It is zero on all nodes but the owner. It is also zero while an operator has paused the subscriber.
+    /// It is zero on all nodes but the owner.
     pub behind: u64,
+    /// How long the oldest event or row of that backlog has waited. `None` if nothing waits, if this node is not the
+    /// owner, or if the age is unknown, as for the messages of a broker.
+    pub backlog_age: Option<Duration>,
     /// The number of dead letters: events that were set aside after all their attempts had failed.
     pub dead_letters: usize,
     /// When the oldest dead letter was recorded.
@@ -149,6 +152,7 @@ impl SubscriberStatus {
             is_owner,
             cursor: Offset::ZERO,
             behind: 0,
+            backlog_age: None,
             dead_letters: 0,
             dead_since: None,
             parked: 0,

@@ -172,6 +172,9 @@ impl JobCall {
         let mut request = request::new(&job.command, command.schema, command.payload, &context);
         request.headers.set(header::KEY, key);
         request.headers.set(header::JOB_SINCE, job.since_ms);
+        if context.failed_attempts > 0 {
+            request.headers.set(header::FAILED_ATTEMPTS, context.failed_attempts);
+        }
         let incarnation = record.incarnation.unwrap_or_default();
         request.headers.set(header::INCARNATION, format_args!("{incarnation:x}"));
         if let Some(cause) = cause {

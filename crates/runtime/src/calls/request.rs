@@ -175,6 +175,9 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
     context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
     context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
     context.after = parsed(headers, header::POSITION, "a position", |text| text.parse().ok())?;
+    let failed_attempts =
+        parsed(headers, header::FAILED_ATTEMPTS, "a number", |text| text.parse().ok())?;
+    context.failed_attempts = failed_attempts.unwrap_or_default();
     let deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?;
     context.deadline = deadline.map(|deadline| deadline.min(DEADLINE_MAX));
 

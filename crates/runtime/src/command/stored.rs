@@ -30,6 +30,10 @@ pub(crate) const FORMAT_OF_SALTS: u8 = 3;
 /// saga, or ignore the limit and exceed it.
 pub(crate) const FORMAT_OF_KEYS: u8 = 4;
 
+/// The format of a send with its own retries, timeout, expiry or kept status. An older build would ignore these, and
+/// for example run a send that has expired.
+pub(crate) const FORMAT_OF_POLICIES: u8 = 5;
+
 /// Encodes `value` in the ordinary format.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
     encode_as(FORMAT, value)
@@ -48,7 +52,7 @@ pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
 /// serves only for the message of the fault.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
-        Some(&(FORMAT | FORMAT_OF_CALLS | FORMAT_OF_SALTS | FORMAT_OF_KEYS)) => {
+        Some(&(FORMAT..=FORMAT_OF_POLICIES)) => {
             T::decode(value.slice(1..)).map_err(|error| unreadable(key, error))
         }
         Some(format) => Err(unreadable(key, format!("unknown format {format}; upgrade this node"))),

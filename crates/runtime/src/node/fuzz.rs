@@ -14,13 +14,14 @@ use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Clock, Time};
 use crate::sends::SendRecord;
 use crate::sends::concurrency::LanePlace;
+use crate::sends::kept_status::KeptStatus;
 use crate::sends::schedules::ScheduleRecord;
 use crate::sends::stored::SendFailures;
 
 /// Decodes `bytes` as a record in format 1. Checks that the record round-trips, and that a newer format is rejected.
 fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
     let key = StreamName::from_stored("key");
-    assert!(decode::<T>(&key, &Bytes::from([&[5], bytes].concat())).is_err(), "a newer format");
+    assert!(decode::<T>(&key, &Bytes::from([&[6], bytes].concat())).is_err(), "a newer format");
     let value: T = decode(&key, &Bytes::from([&[1], bytes].concat())).ok()?;
     assert!(decode::<T>(&key, &encode(&value)).is_ok_and(|again| again == value));
     Some(value)
@@ -33,6 +34,7 @@ fn records_and_events_of_the_scheduler_round_trip_or_are_rejected() {
         for bytes in input.chunks(2).chain(input.chunks(6)).chain([input]) {
             decoded::<SendRecord>(bytes);
             decoded::<SendFailures>(bytes);
+            decoded::<KeptStatus>(bytes);
             decoded::<LanePlace>(bytes);
             decoded::<SagaRecord>(bytes);
             decoded::<Reading>(bytes);

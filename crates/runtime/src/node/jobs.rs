@@ -14,6 +14,7 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::job::{Queue, Registration};
 use crate::sends::schedules::CheckedSchedule;
 use crate::sends::{SendJob, SendRuntime};
+use crate::subscribers::is_failure_wanted;
 
 /// All kinds of job. A draining node waits for the workers of each kind in this order.
 ///
@@ -45,7 +46,7 @@ impl Jobs {
         metrics: &Metrics,
     ) -> Self {
         let calls = Calls::new(scheduler.clone(), links);
-        let sends = SendRuntime::new(calls.clone(), schedules, metrics);
+        let sends = SendRuntime::new(calls.clone(), schedules, is_failure_wanted, metrics);
         let sagas = SagaRuntime::new(calls.clone(), sends.clone(), saga_hook, metrics);
         Self { scheduler, calls, sends, sagas }
     }

@@ -37,6 +37,7 @@ pub(crate) struct Gauges {
     subscriber_owned: Family<Gauge>,
     subscriber_dead_letters: Family<Gauge>,
     subscriber_behind: Family<Gauge>,
+    subscriber_backlog_age: Family<Gauge>,
     subscriber_parked: Family<Gauge>,
     held: Family<Gauge>,
     held_most: Family<Gauge>,
@@ -108,6 +109,11 @@ impl Gauges {
                 "subscriber_behind",
                 "Effects that a subscriber has not processed, or messages that an inbox has not taken, on its owner",
             ),
+            subscriber_backlog_age: metrics.add(
+                "subscriber_backlog_age",
+                "Time for which the oldest event or row of a subscriber or a bridge has waited, on its owner",
+                Some(Unit::Seconds),
+            ),
             subscriber_parked: family(
                 "subscriber_parked",
                 "Events that wait behind the dead letters of a subscriber, as reported by its owner",
@@ -152,6 +158,7 @@ impl Gauges {
         self.update_processor(node);
         self.update_memory(node);
         self.update_subscribers(node);
+        node.0.jobs.sends.update_backlog_metrics();
         self.update_fill_levels(node);
         self.update_disk(node);
         self.update_certificate(node);
@@ -221,6 +228,8 @@ impl Gauges {
             self.subscriber_paused.set(labels, is_paused.into());
             self.subscriber_owned.set(labels, subscriber.is_owner.into());
             self.subscriber_behind.set(labels, subscriber.behind);
+            let age = subscriber.backlog_age.unwrap_or_default();
+            self.subscriber_backlog_age.set(labels, age.as_secs());
 
             // Only the node that runs the subscriber reports these counts, so that their sum over the cluster is right.
             let if_owner = |count: usize| if subscriber.is_owner { count as u64 } else { 0 };

@@ -3,12 +3,14 @@
 //!
 //! It also converts the text of an error to the form that may be stored, and back for an operator.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Offset;
 
 use crate::Node;
 use crate::base::context::NodeContext;
+use crate::base::error_cause::cause;
 use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::base::telemetry::{
     Contention, HotStream, HotStreams, NodeProfile, NotedCommands, SlowCommands,
@@ -16,7 +18,7 @@ use crate::base::telemetry::{
 
 /// The slow commands, the hot streams and the profiler of one node.
 #[derive(Clone, Copy, Debug)]
-pub struct Performance<'n>(&'n NodeContext);
+pub struct Performance<'n>(&'n Arc<NodeContext>);
 
 impl<'n> Performance<'n> {
     /// The measurements of `node`.
@@ -27,6 +29,7 @@ impl<'n> Performance<'n> {
     /// Makes the node record slow and failed commands, and hot streams. Before this call, it records none of them.
     pub fn start_recording(self) {
         self.0.recorder.start(self.0.host.now());
+        self.0.supervisor.profiler.list_commands_on(self.0);
     }
 
     /// True if the node measures how long each stage of a command takes. That needs `telemetry::start()`.
@@ -61,6 +64,12 @@ impl<'n> Performance<'n> {
     pub fn shown_error(self, mut text: String) -> String {
         self.0.error_texts.show(&mut text);
         text
+    }
+
+    /// The `text` of an error without numbers, ids and quoted parts. Errors with the same cause probably need the same
+    /// remedy. The result may still contain data.
+    pub fn cause_of(text: &str) -> String {
+        cause(&shortened(text))
     }
 
     /// The period that the counts of [`hot_streams`](Self::hot_streams) cover: about a minute, or less if recording has

@@ -1,17 +1,16 @@
 //! The methods of [`Node`] by which operators manage subscribers: they show the status, resume a paused subscriber,
-//! retry or discard dead letters, and remove or hand over a subscriber that the program no longer has.
+//! and remove or hand over a subscriber that the program no longer has. The work itself is done by [`SubscriberAdmin`].
 //!
-//! A table has dead letters too, so the methods for dead letters also accept the name of a table. The work itself is
-//! done by [`SubscriberAdmin`] and [`TableAdmin`].
+//! The methods for the dead letters of one subscriber or table are older than [`Node::letters`]. Both use an
+//! [`EventQueue`].
 
 use catga_core::{Fault, FaultCode, Position};
-use catga_host::BoxFuture;
 
 use super::Node;
+use super::letters::queue::EventQueue;
 use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::calls::origin;
 use crate::subscribers::SubscriberAdmin;
-use crate::views::tables::TableAdmin;
 use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {
@@ -59,6 +58,7 @@ impl Node {
     }
 
     /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. The name of a table works too.
+    /// [`letters`](Self::letters) lists those of all kinds.
     ///
     /// The subscriber need not run on any node. If no node runs it, the list also has the events that the subscriber
     /// was still retrying.
@@ -66,15 +66,7 @@ impl Node {
     /// # Errors
     /// When there is no such subscriber, or no leader confirms the head of the journal.
     pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        let mut letters = match self.table_requests(subscriber) {
-            Some(table) => table.list().await?,
-            None => self.subscriber_admin().dead_letters(subscriber).await?,
-        };
-        // The errors may be stored encrypted.
-        for letter in &mut letters {
-            self.0.context.error_texts.show(&mut letter.error);
-        }
-        Ok(letters)
+        EventQueue::named(self, subscriber).list().await
     }
 
     /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a
@@ -93,7 +85,9 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.record_request(subscriber, position, index, DeadLetterRequest::Retry, None).await
+        EventQueue::named(self, subscriber)
+            .record(position, index, DeadLetterRequest::Retry, None)
+            .await
     }
 
     /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
@@ -113,7 +107,9 @@ impl Node {
         position: Position,
         index: u32,
     ) -> Result<(), Fault> {
-        self.record_request(subscriber, position, index, DeadLetterRequest::Discard, None).await
+        EventQueue::named(self, subscriber)
+            .record(position, index, DeadLetterRequest::Discard, None)
+            .await
     }
 
     /// As [`retry_dead_letter`](Self::retry_dead_letter), but only if the dead letter still has this number of
@@ -128,8 +124,10 @@ impl Node {
         index: u32,
         attempts: u32,
     ) -> Result<(), Fault> {
-        let expected = Some(ExpectedDeadLetter { attempts: Some(attempts) });
-        self.record_request(subscriber, position, index, DeadLetterRequest::Retry, expected).await
+        let expected = Some(ExpectedDeadLetter::Idle { attempts: Some(attempts) });
+        EventQueue::named(self, subscriber)
+            .record(position, index, DeadLetterRequest::Retry, expected)
+            .await
     }
 
     /// As [`discard_dead_letter`](Self::discard_dead_letter), but only if the dead letter is not being
@@ -144,8 +142,10 @@ impl Node {
         index: u32,
         attempts: Option<u32>,
     ) -> Result<(), Fault> {
-        let expected = Some(ExpectedDeadLetter { attempts });
-        self.record_request(subscriber, position, index, DeadLetterRequest::Discard, expected).await
+        let expected = Some(ExpectedDeadLetter::Idle { attempts });
+        EventQueue::named(self, subscriber)
+            .record(position, index, DeadLetterRequest::Discard, expected)
+            .await
     }
 
     /// Lists the dead letters of `subscriber` that were discarded by one of its last 1,000 retry or discard requests.
@@ -157,13 +157,7 @@ impl Node {
         &self,
         subscriber: &str,
     ) -> Result<Vec<(Position, Option<u32>)>, Fault> {
-        let position = |offset| self.0.context.position(offset);
-        if let Some(table) = self.table_requests(subscriber) {
-            let effects = table.discarded().await?;
-            return Ok(effects.iter().map(|&offset| (position(offset), None)).collect());
-        }
-        let events = self.subscriber_admin().discarded(subscriber).await?;
-        Ok(events.iter().map(|&(offset, index)| (position(offset), Some(index))).collect())
+        EventQueue::named(self, subscriber).discarded().await
     }
 
     /// Lists the subscribers and bridges that still have a cursor, although neither this node nor any running balanced
@@ -218,40 +212,7 @@ impl Node {
         self.subscriber_admin().hand_over_subscriber(name, successor).await
     }
 
-    /// Records a `request` for one dead letter of the subscriber or table `name`. With `expected`, the request is
-    /// rejected unless the dead letter is still as the operator has seen it.
-    fn record_request<'a>(
-        &'a self,
-        name: &'a str,
-        position: Position,
-        index: u32,
-        request: DeadLetterRequest,
-        expected: Option<ExpectedDeadLetter>,
-    ) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(async move {
-            match self.table_requests(name) {
-                Some(table) => table.record(position, index, request, expected).await,
-                None => {
-                    self.subscriber_admin().request(name, position, index, request, expected).await
-                }
-            }
-        })
-    }
-
-    fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
+    pub(super) fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
         SubscriberAdmin { commands: &self.0.commands, subscriptions: &self.0.subscriptions }
-    }
-
-    /// The handle for the dead letters of the table `name`; `None` if `name` means no table.
-    ///
-    /// If a subscriber and a table are both called `orders`, then `orders` means the subscriber, and `table:orders`
-    /// means the table.
-    fn table_requests(&self, name: &str) -> Option<TableAdmin<'_>> {
-        if self.0.subscriptions.has_cluster_wide(name) {
-            return None;
-        }
-        let name = name.strip_prefix("table:").unwrap_or(name);
-        let table = self.0.tables.0.iter().find(|table| table.definition.name == name)?;
-        Some(TableAdmin { commands: &self.0.commands, table })
     }
 }

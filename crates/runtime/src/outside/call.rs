@@ -16,7 +16,7 @@ use std::fmt;
 use std::time::Duration;
 
 use catga_core::{CallSite, Context, ErrorChain, Fault, FaultCode};
-use catga_host::{Backoff, timeout};
+use catga_host::timeout;
 use tokio::sync::SemaphorePermit;
 
 use super::dependency::BreakerPermit;
@@ -206,12 +206,11 @@ impl<E: fmt::Display> Outside<E> {
         let policy = self.retry.as_ref()?;
         let is_final =
             matches!(error, OutsideError::Failed(error) if !(policy.is_transient)(error));
-        let (first_delay, longest_delay) = policy.settings.delays_after(attempts)?;
-        if is_final || self.breaker_wait().is_some() {
+        if is_final || !policy.settings.allows_more_than(attempts) || self.breaker_wait().is_some()
+        {
             return None;
         }
-        let backoff = Backoff::new(first_delay, longest_delay);
-        Some(backoff.delay(attempts - 1, self.dependency.host().random()))
+        Some(policy.settings.delay_after(attempts, self.dependency.host().random()))
     }
 
     fn uses_breaker(&self) -> bool {

@@ -21,6 +21,7 @@
 //!
 //! - [`filter`] says which sagas are wanted, and [`search`] returns pages of them.
 //! - [`record_scan`] finds open sagas by their records, and [`history_scan`] also ended ones, by their events.
+//! - [`key_lookup`] finds sagas by their keys, and [`words`] lets the journal skip sagas that lack a text.
 //! - [`awaited`] says what a listed saga waits for.
 //! - [`groups`] groups sagas by their error, if they are blocked (paused or stuck) or keep failing at a step.
 //! - [`seen`] limits the repair of a group to the sagas that were in it when the operator looked.
@@ -39,6 +40,7 @@ pub(crate) mod groups;
 pub(crate) mod handle;
 mod history_scan;
 pub(crate) mod incident;
+mod key_lookup;
 pub(crate) mod outlines;
 mod record_scan;
 pub(crate) mod repair;
@@ -49,3 +51,4 @@ mod settling;
 pub(crate) mod status;
 pub(crate) mod step_status;
 pub(crate) mod summary;
+pub(super) mod words;

@@ -6,6 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::hook::SagaHook;
+use super::operators::words::add_words_of_effect;
 use super::send_port::SendPort;
 use super::start::local_start::LocalStarts;
 use super::waits::dropped_children::LongChecks;
@@ -49,6 +50,9 @@ impl SagaRuntime {
         hook: Option<Arc<dyn SagaHook>>,
         metrics: &Metrics,
     ) -> Arc<Self> {
+        if calls.scheduler.catalog.sagas().next().is_some() {
+            calls.scheduler.journal().summarize_words(add_words_of_effect);
+        }
         Arc::new(Self {
             scheduler: calls.scheduler.clone(),
             calls,

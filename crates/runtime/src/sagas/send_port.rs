@@ -12,10 +12,11 @@ use crate::scheduler::time::Time;
 
 /// The sends and schedules of a node, as its sagas see them.
 pub(crate) trait SendPort: Send + Sync {
-    /// Adds a new send of `command` to `writes`. The name of the send is derived from `origin`, which identifies the
-    /// step that makes the send.
+    /// Adds a new send of `command` to `writes`, which repeats a compensation of the job `saga`. The name of the send is
+    /// derived from `origin`, which identifies the step that makes the send.
     fn send(
         &self,
+        saga: &str,
         origin: &str,
         command: StoredCommand,
         context: StoredContext,

@@ -10,13 +10,21 @@ use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// The backlogs of one scanner, at most one for each command.
+/// Names a backlog. The urgent jobs of a command have a backlog of their own. The two backlogs take turns at the slots
+/// that become free, so an urgent job overtakes the others, and a flood of urgent jobs does not starve them.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BacklogKey {
+    pub(super) command: String,
+    pub(super) is_urgent: bool,
+}
+
+/// The backlogs of one scanner.
 pub(super) struct Backlogs {
-    /// Has an entry for each command with a backlog. The value is `None` if the scanner has taken the range, and no
+    /// Has an entry for each backlog. The value is `None` if the scanner has taken the range, and no
     /// pointer was added since.
-    ranges: Mutex<VecMap<String, Option<PointerRange>>>,
-    /// Announces each command whose backlog begins. It needs no bound, since a command has at most one backlog.
-    begun: UnboundedSender<String>,
+    ranges: Mutex<VecMap<BacklogKey, Option<PointerRange>>>,
+    /// Announces each backlog that begins. It needs no bound, since a command has at most two.
+    begun: UnboundedSender<BacklogKey>,
 }
 
 /// The keys of the first and the last pointer of a backlog. Pointers of other commands may lie between them.
@@ -26,23 +34,23 @@ pub(super) struct PointerRange {
 }
 
 impl Backlogs {
-    /// Also returns a receiver, which gets the name of each command whose backlog begins.
-    pub(crate) fn new() -> (Self, UnboundedReceiver<String>) {
+    /// Also returns a receiver, which gets the key of each backlog that begins.
+    pub(crate) fn new() -> (Self, UnboundedReceiver<BacklogKey>) {
         let (begun, new_backlogs) = unbounded_channel();
         (Self { ranges: Mutex::default(), begun }, new_backlogs)
     }
 
-    /// True if `command` has a backlog.
-    pub(super) fn contains(&self, command: &str) -> bool {
-        self.ranges.lock().contains_key(command)
+    /// True if the backlog `key` exists.
+    pub(super) fn contains(&self, key: &BacklogKey) -> bool {
+        self.ranges.lock().contains_key(key)
     }
 
-    /// Widens the backlog of `command` so that it includes `pointer`, or begins a backlog.
-    pub(crate) fn add(&self, command: &str, pointer: &str) {
+    /// Widens the backlog `key` so that it includes `pointer`, or begins a backlog.
+    pub(crate) fn add(&self, key: &BacklogKey, pointer: &str) {
         let mut ranges = self.ranges.lock();
-        let range = ranges.entry(command.to_owned()).or_insert_with(|| {
+        let range = ranges.entry(key.clone()).or_insert_with(|| {
             // The send fails only if the scanner has ended.
-            let _ = self.begun.send(command.to_owned());
+            let _ = self.begun.send(key.clone());
             None
         });
         match range {
@@ -56,11 +64,11 @@ impl Backlogs {
     }
 
     /// Takes the range of the pointers that were added since the last call. Ends the backlog if there are none.
-    pub(crate) fn take(&self, command: &str) -> Option<PointerRange> {
+    pub(crate) fn take(&self, key: &BacklogKey) -> Option<PointerRange> {
         let mut ranges = self.ranges.lock();
-        let range = ranges.get_mut(command)?.take();
+        let range = ranges.get_mut(key)?.take();
         if range.is_none() {
-            ranges.remove(command);
+            ranges.remove(key);
         }
         range
     }

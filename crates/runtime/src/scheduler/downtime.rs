@@ -88,7 +88,7 @@ pub(crate) struct Cohort {
     /// The range in which the [`set_after`](Time::set_after) of these timers lies.
     pub(super) set_after: Range<u64>,
     /// The sum of all downtimes since these timers were set.
-    pub(super) downtime_ms: u64,
+    pub(crate) downtime_ms: u64,
 }
 
 /// The reading that a node has found in the journal at its start.

@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
-use crate::base::job_error::JobError;
+use crate::base::job_error::{JobError, JobErrorKind};
 use crate::base::retry_hints::record::RetryHintsRecord;
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::base::stored_texts;
@@ -18,6 +18,39 @@ use crate::command::Commands;
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
+
+/// The shortest time between two attempts under a `Retry`, during an outage of the node itself.
+pub(crate) const OUTAGE_WAIT: Duration = Duration::from_secs(5);
+
+/// What a failed attempt means for a send or a step to which the program has given a `Retry`.
+pub(crate) enum UnderPolicy {
+    /// The attempt counts against the policy's limit. The next one begins after at least `wait_min`.
+    Counts { wait_min: Duration },
+    /// The node itself is unavailable. The attempt does not count, and is repeated after this time.
+    Waits(Duration),
+}
+
+impl UnderPolicy {
+    /// Returns `None` if the policy has no say: the error is permanent, or nothing has failed. That is so if the job
+    /// only waits for its turn at a guard's rate limit, or for a slow handler of another application.
+    ///
+    /// An attempt counts even if it was only postponed because a called system is down. Otherwise the job would never
+    /// give up.
+    pub(crate) fn of(error: &JobError) -> Option<Self> {
+        let wait_min = match (error.kind, error.hints().reason) {
+            (JobErrorKind::Permanent, _)
+            | (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork | Reason::Queued)) => {
+                return None;
+            }
+            (JobErrorKind::Postponed(wait), _) => wait,
+            (JobErrorKind::Transient, _) => Duration::ZERO,
+        };
+        if error.hints().is_node_outage() {
+            return Some(Self::Waits(wait_min.max(OUTAGE_WAIT)));
+        }
+        Some(Self::Counts { wait_min })
+    }
+}
 
 /// The failed attempts at a send or a step. They are stored in the journal, so that waiting for a retry takes no
 /// memory.
@@ -71,6 +104,18 @@ impl Failures {
 
         let failing_for = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
         failing_for < commands.node.limits.retry_period
+    }
+
+    /// Notes that the node has no room for an attempt. Returns false once that has lasted for `limits.retry_period`.
+    ///
+    /// Call this before the error is stored: if the last error was another one, the period begins now.
+    pub(crate) fn note_overload(&mut self, commands: &Commands) -> bool {
+        let now_ms = Now::of(commands).journal_ms;
+        if !self.hints().is_of_node() {
+            self.since_ms = now_ms;
+        }
+        Duration::from_millis(now_ms.saturating_sub(self.since_ms))
+            < commands.node.limits.retry_period
     }
 
     /// Schedules the next attempt without counting a failure.

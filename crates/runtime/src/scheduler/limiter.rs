@@ -27,7 +27,14 @@ pub(crate) struct Limit {
 /// Queues the due pointers that have a limit, and starts their workers in turn.
 pub(crate) trait Limiter: Sync {
     /// Queues a due pointer. Returns false if the queue of its command is full.
-    fn try_add(&self, command: &str, clock: Clock, pointer: &StreamName, limit: Limit) -> bool;
+    fn try_add(
+        &self,
+        command: &str,
+        clock: Clock,
+        pointer: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> bool;
 
     /// Notified when a full queue may have room again.
     fn room_freed(&self) -> &Notify;

@@ -9,6 +9,8 @@ use catga_journal::Journal;
 use prost::Message;
 use serde::Serialize;
 
+use super::pointer::{self, PointerValue};
+use super::time::{Clock, Time};
 use crate::base::race::yield_now;
 use crate::command::stored::decode;
 
@@ -19,15 +21,15 @@ const FIRST_PAGE: usize = 8;
 const PAGE: usize = 256;
 
 /// The most items of a [`Listing`].
-const ITEMS_MAX: usize = 1000;
+pub(crate) const ITEMS_MAX: usize = 1000;
 
-/// A page of sends, sagas or leases, in the order of their names.
+/// A page of sends, sagas or leases, in the order of their names unless the method says otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Listing<T> {
     /// At most 1,000 items.
     pub items: Vec<T>,
-    /// The name at which the next page begins; `None` on the last page.
+    /// Where the next page begins, such as at a name; `None` on the last page.
     pub next: Option<String>,
 }
 
@@ -52,6 +54,15 @@ pub(crate) struct ScannedRecord<T> {
     pub(crate) record: T,
 }
 
+/// A decoded [pointer](super::pointer).
+pub(crate) struct ScannedPointer {
+    pub(crate) key: StreamName,
+    /// The time in its key, without the downtimes since it was set.
+    pub(crate) due: Time,
+    /// The command of its job; empty if an older build has written the pointer.
+    pub(crate) command: String,
+}
+
 impl<'a> RecordScan<'a> {
     /// Starts a scan at the name `from`, which is a key without the prefix. With `""`, all records are read.
     pub(crate) fn new(journal: &'a dyn Journal, prefix: &'a str, from: &str) -> Self {
@@ -67,6 +78,21 @@ impl<'a> RecordScan<'a> {
         let name = key.as_str()[self.prefix.len()..].to_owned();
         let offset = head.offset;
         Ok(Some(ScannedRecord { name, offset, record: decode(&key, &head.value)? }))
+    }
+
+    /// Reads the next pointer, in a scan of the pointers on `clock`. Returns `None` after the last one.
+    pub(crate) async fn next_pointer(
+        &mut self,
+        clock: Clock,
+    ) -> Result<Option<ScannedPointer>, Fault> {
+        while let Some((key, head)) = self.next_head().await? {
+            let Some(parsed) = pointer::parse(key.as_str()) else { continue };
+            let value = PointerValue::read(&head.value);
+            let mut due = Time::new(clock, parsed.due_ms);
+            due.set_after = value.set_after;
+            return Ok(Some(ScannedPointer { key, due, command: value.command }));
+        }
+        Ok(None)
     }
 
     /// The next record, not decoded.

@@ -44,16 +44,20 @@ pub(crate) struct PointerValue {
     pub(crate) command: String,
     /// The offset at which the timer was set. Each later downtime makes the job due earlier; see [`Time::set_after`].
     #[prost(uint64, optional, tag = "2")]
-    pub(super) set_after: Option<u64>,
+    pub(crate) set_after: Option<u64>,
     /// The job's concurrency limit, if it has one.
     #[prost(message, optional, tag = "3")]
     pub(crate) limit: Option<Limit>,
+    /// True if the job overtakes the other due jobs of its command.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_urgent: bool,
 }
 
 impl PointerValue {
     /// Encodes the value for the pointer of a job that is due at `time`.
-    pub(crate) fn of(time: Time, command: &str, limit: Option<Limit>) -> Bytes {
-        let value = Self { command: command.to_owned(), set_after: time.set_after, limit };
+    pub(crate) fn of(time: Time, command: &str) -> Bytes {
+        let value =
+            Self { command: command.to_owned(), set_after: time.set_after, ..Self::default() };
         value.encode_to_vec().into()
     }
 

@@ -27,7 +27,7 @@ use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
 
 use super::Tasks;
-use super::backlogs::{Backlogs, PointerRange};
+use super::backlogs::{BacklogKey, Backlogs, PointerRange};
 use super::downtime::Cohort;
 use super::pointer::{ParsedPointer, PointerValue, parse};
 use super::restore::RESUMED;
@@ -79,8 +79,8 @@ impl<'r> Scanner<'r> {
 
         let run = poll_fn(move |cx| {
             loop {
-                while let Poll::Ready(Some(command)) = new_backlogs.poll_recv(cx) {
-                    tasks.push(Box::pin(self.dispatch_backlog(backlogs, command)));
+                while let Poll::Ready(Some(backlog)) = new_backlogs.poll_recv(cx) {
+                    tasks.push(Box::pin(self.dispatch_backlog(backlogs, backlog)));
                 }
                 let Some(ended) = ready!(tasks.poll_next_unpin(cx)) else {
                     return Poll::Ready(Ok(()));
@@ -194,8 +194,8 @@ impl<'r> Scanner<'r> {
             if let Some(limit) = value.limit
                 && let Some(limiter) = self.runner.job.limiter()
             {
-                if !limiter.try_add(&value.command, self.clock, &key, limit) {
-                    backlogs.add(&value.command, key.as_str());
+                if !limiter.try_add(&value.command, self.clock, &key, limit, value.is_urgent) {
+                    backlogs.add(&self.backlog_of(job, value).await, key.as_str());
                 }
                 continue;
             }
@@ -203,32 +203,37 @@ impl<'r> Scanner<'r> {
                 continue;
             }
 
-            let command = self.command_of(job, value).await;
-            let slots = workers.slots(&command);
-            // A job must not overtake the backlog of its command.
-            let slot = if backlogs.contains(&command) { None } else { slots.try_take() };
+            let backlog = self.backlog_of(job, value).await;
+            let slots = workers.slots(&backlog.command);
+            // A job must not overtake its backlog.
+            let slot = if backlogs.contains(&backlog) { None } else { slots.try_take() };
             match slot {
                 Some(slot) => self.start_worker(job, &key, time, &slots, slot),
-                None => backlogs.add(&command, key.as_str()),
+                None => backlogs.add(&backlog, key.as_str()),
             }
         }
         Ok(page.next)
     }
 
-    /// Dispatches the backlog of `command` as slots become free, and returns when the backlog is empty.
+    /// Dispatches `backlog` as slots become free, and returns when the backlog is empty.
     ///
     /// A backlog is only a range of keys, so the pointers are read from the journal a second time.
-    async fn dispatch_backlog(&self, backlogs: &Backlogs, command: String) -> Result<(), Fault> {
+    async fn dispatch_backlog(
+        &self,
+        backlogs: &Backlogs,
+        backlog: BacklogKey,
+    ) -> Result<(), Fault> {
         let commands = &self.runner.scheduler.commands;
         let workers = &self.runner.workers;
-        let slots = workers.slots(&command);
+        let command = &backlog.command;
+        let slots = workers.slots(command);
         let _waiting = slots.waiting();
-        while let Some(PointerRange { first, last }) = backlogs.take(&command) {
+        while let Some(PointerRange { first, last }) = backlogs.take(&backlog) {
             let mut cursor = Some(first);
             // A pause drops the rest of the range. The scan finds these pointers again after the pause.
             while let Some(from) = cursor
                 && from <= last
-                && !self.is_paused(&command)
+                && !self.is_paused(command)
             {
                 let page = commands.node.journal.records(&self.prefix, &from, PAGE).await?;
                 for (key, head) in page.records {
@@ -236,7 +241,7 @@ impl<'r> Scanner<'r> {
                     let Some((time, job)) = self.parse(&key, &value) else { continue };
                     let limit = value.limit;
                     let is_in_backlog = key.as_str() <= last.as_str()
-                        && self.command_of(job, value).await == command;
+                        && self.backlog_of(job, value).await == backlog;
                     if !is_in_backlog {
                         continue;
                     }
@@ -249,7 +254,8 @@ impl<'r> Scanner<'r> {
                     if let Some(limit) = limit
                         && let Some(limiter) = self.runner.job.limiter()
                     {
-                        while !limiter.try_add(&command, self.clock, &key, limit) {
+                        while !limiter.try_add(command, self.clock, &key, limit, backlog.is_urgent)
+                        {
                             limiter.room_freed().notified().await;
                         }
                     } else if !workers.post(job, &key) {
@@ -295,9 +301,14 @@ impl<'r> Scanner<'r> {
         Some((self.time_at(ms), job))
     }
 
-    /// The command of `job`. It comes from the pointer's `value`, or from `Job::command_of` if that value is empty.
-    async fn command_of(&self, job: &str, value: PointerValue) -> String {
-        if value.command.is_empty() { self.runner.job.command_of(job).await } else { value.command }
+    /// The backlog in which `job` would wait. Its command comes from the pointer's `value`, or from `Job::command_of`
+    /// if that value is empty.
+    async fn backlog_of(&self, job: &str, value: PointerValue) -> BacklogKey {
+        let PointerValue { mut command, is_urgent, .. } = value;
+        if command.is_empty() {
+            command = self.runner.job.command_of(job).await;
+        }
+        BacklogKey { command, is_urgent }
     }
 
     /// The due time of the pointer at `cursor`. A cursor that is no whole key, such as the prefix, is due at once.

@@ -102,7 +102,14 @@ impl LimitedSends {
 }
 
 impl Limiter for LimitedSends {
-    fn try_add(&self, command: &str, clock: Clock, pointer: &StreamName, limit: Limit) -> bool {
+    fn try_add(
+        &self,
+        command: &str,
+        clock: Clock,
+        pointer: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> bool {
         let commands = &*self.commands;
         // Ignore the pointer if another node runs this command's sends. That node finds the same pointer.
         if !commands.balancer.owns(Workload::Sends(command)) {
@@ -116,7 +123,7 @@ impl Limiter for LimitedSends {
             self.created.notify_one();
             dispatcher
         });
-        dispatcher.try_add(clock, pointer, limit)
+        dispatcher.try_add(clock, pointer, limit, is_urgent)
     }
 
     fn room_freed(&self) -> &Notify {

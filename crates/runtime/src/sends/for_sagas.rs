@@ -18,6 +18,7 @@ use crate::scheduler::time::Time;
 impl SendPort for SendRuntime {
     fn send(
         &self,
+        saga: &str,
         origin: &str,
         command: StoredCommand,
         context: StoredContext,
@@ -25,7 +26,8 @@ impl SendPort for SendRuntime {
         writes: &mut Writes,
     ) {
         let commands = &self.scheduler.commands;
-        let send = SendRecord::new(commands, origin, command, context);
+        let mut send = SendRecord::new(commands, origin, command, context);
+        send.compensated_saga = Some(saga.to_owned());
         let name = send.id.clone();
         send.write(commands, &name, Some(due), writes);
     }

@@ -3,9 +3,11 @@
 //!
 //! This file has the public methods and the reads.
 //!
+//! - [`by_time`] lists sends in the order in which they are due.
 //! - [`changes`] retries, runs and discards a send.
 //! - [`running`] decides whether an attempt at a send may be running.
 
+mod by_time;
 mod changes;
 mod running;
 
@@ -19,6 +21,7 @@ use super::stored::StoredSend;
 use super::{PREFIX, SendRecord, SendRuntime};
 use crate::Listing;
 use crate::base::error_cause::cause;
+use crate::sagas::SagaName;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::listing::RecordScan;
@@ -64,6 +67,10 @@ pub struct SendStatus {
     /// has ended.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
+    /// The saga whose compensation this send repeats. If an external step has not succeeded, its compensation is sent
+    /// again a day later, in case the step has taken effect late.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compensated_saga: Option<SagaName>,
 }
 
 /// A send in a listing, before the reads that complete its status.
@@ -176,6 +183,11 @@ impl<'a> Sends<'a> {
         self.change(name, version, Change::DiscardIdle).await
     }
 
+    /// True if the program of this node handles or imports `command`.
+    pub(crate) fn knows_command(self, command: &str) -> bool {
+        self.0.scheduler.catalog.get(command).is_ok()
+    }
+
     /// Lists at most `limit` sends, from the name `from` on. It leaves out the sends for which `wanted` returns false.
     fn list_where(
         self,
@@ -249,6 +261,7 @@ impl<'a> Sends<'a> {
             last_error: (attempts > 0).then_some(last_error),
             version,
             running: is_due_within(due, self.0.scheduler.now(), RUNNING_MARGIN, downtimes),
+            compensated_saga: record.compensated_saga.as_deref().map(SagaName::of_job),
         }
     }
 }

@@ -4,18 +4,21 @@
 //! background task that runs beside the workers of the sends, and schedules are counted along with the sends.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
 use futures_util::future::Either;
 
+use super::backlog::BacklogCount;
 use super::concurrency::LimitedSends;
 use super::schedules::{self, Occurrence, ScheduleRecord};
 use super::stored::{FAILURES_PREFIX, StoredSend};
-use super::{PREFIX, SendRecord, SendRuntime, key, worker};
+use super::{PREFIX, SendRecord, SendRuntime, kept_status, key, worker};
 use crate::base::supervisor::WorkKind;
 use crate::command::balance::Workload;
 use crate::command::stored::read;
+use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::job::{Background, CommandOfJob, Job, Queue};
 use crate::scheduler::job_counts::{JobCounts, Problem};
 use crate::scheduler::limiter::Limiter;
@@ -36,6 +39,9 @@ pub(super) const QUEUE: Queue = Queue {
     has_inner_timers: false,
     is_awaited: false,
 };
+
+/// While a send waits for its time, the sends are counted at least this often, since the wall clock may be set.
+const RECOUNT_WAIT_MAX: Duration = Duration::from_hours(24);
 
 // The problems that the leader reports as findings when it counts the jobs.
 const DEAD: Problem = Problem { code: FindingCode::SendsDead, jobs: "sends that are dead letters" };
@@ -61,6 +67,7 @@ struct OpenSends {
     waiting: usize,
     /// The dead letters.
     dead: usize,
+    backlogs: BacklogCount,
 }
 
 impl SendJob {
@@ -75,6 +82,7 @@ impl SendJob {
         let estimate_before = estimate.get();
         let open = self.count_sends(counts).await?;
         self.count_schedules(counts).await?;
+        self.tidy_statuses(counts).await;
 
         estimate.correct(estimate_before, open.waiting + open.dead);
         // Count again as soon as a send is rejected because of `limits.sends`. The estimate can drift too high, and
@@ -83,16 +91,30 @@ impl SendJob {
         for (state, count) in [("waiting", open.waiting), ("dead-letter", open.dead)] {
             self.sends.metrics.open.get_or_create(&[("state", state)]).set(count as i64);
         }
+
+        // A send that is paused, or waits for a slot, joins its backlog without a change of any record.
+        let host = Arc::clone(&self.sends.scheduler.node.host);
+        if let Some(wait) = open.backlogs.until_next(host.wall_ms()) {
+            let wait = wait.min(RECOUNT_WAIT_MAX);
+            counts.count_again_after(Box::pin(async move { host.sleep(wait).await }));
+        }
+        self.sends.metrics.backlogs.publish(open.backlogs);
         Ok(())
     }
 
     /// Adds each send to `counts`, and notes the dead letters and the sends that keep failing.
     async fn count_sends(&self, counts: &mut JobCounts) -> Result<OpenSends, Fault> {
         let journal = self.sends.scheduler.journal();
+        let downtimes = Downtimes::read(journal).await?;
+        let now = self.sends.scheduler.now();
         let mut open = OpenSends::default();
         let mut scan = RecordScan::new(journal, PREFIX, "");
         while let Some(ScannedRecord { name, offset, record }) = scan.next::<SendRecord>().await? {
-            let record = StoredSend::complete(journal, &name, offset, record).await?.record;
+            let send = StoredSend::complete(journal, &name, offset, record).await?;
+            if let Some(due) = send.due() {
+                open.backlogs.add(&send.record, downtimes.apply(due), now);
+            }
+            let record = send.record;
             counts.add_job(&name, record.incarnation);
             let command = &record.command.name;
             let paused_since_ms = Occurrence::paused_since_ms(&self.sends, command, &name).await?;
@@ -109,6 +131,18 @@ impl SendJob {
             }
         }
         Ok(open)
+    }
+
+    /// Tidies the kept statuses, and asks for another count when the time of the next one is over.
+    ///
+    /// A fault only asks for another count. It must not fail this one, whose findings matter most on a full disk.
+    async fn tidy_statuses(&self, counts: &mut JobCounts) {
+        let scheduler = &self.sends.scheduler;
+        let tidied = Box::pin(kept_status::tidy(scheduler)).await;
+        if let Some(wait) = tidied.unwrap_or(Some(Duration::ZERO)) {
+            let host = Arc::clone(&scheduler.node.host);
+            counts.count_again_after(Box::pin(async move { host.sleep(wait).await }));
+        }
     }
 
     /// Adds each recorded schedule to `counts`, and notes those that this program does not have.
@@ -174,6 +208,7 @@ impl Job for SendJob {
     fn stop(&self) {
         let commands = &self.sends.scheduler.commands;
         self.sends.metrics.open.clear();
+        self.sends.metrics.backlogs.clear();
         self.sends.due_schedules.lock().clear();
         commands.node.findings.clear(FindingCode::ScheduleSkipped);
         // Resets the estimate of the number of sends. If this node leads again, its first count restores it.

@@ -3,18 +3,21 @@
 //! This file also has the writes that store and remove the record together with its
 //! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the send is due.
 
+use bytes::Bytes;
 use catga_core::{Offset, StreamName, payload_hash};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use super::job::QUEUE;
+use super::policy::StoredPolicy;
 use crate::calls::RemoteJob;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 pub(crate) use crate::command::sends::names::{PREFIX, key};
 use crate::command::stored::{
-    FORMAT_OF_CALLS, FORMAT_OF_KEYS, StoredCommand, StoredContext, derived_key, encode, encode_as,
+    FORMAT_OF_CALLS, FORMAT_OF_KEYS, FORMAT_OF_POLICIES, StoredCommand, StoredContext, derived_key,
+    encode, encode_as,
 };
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
@@ -83,6 +86,15 @@ pub(crate) struct SendRecord {
     /// The [concurrency](super::concurrency) limit that the program has set.
     #[prost(message, optional, tag = "20")]
     pub(crate) limit: Option<Limit>,
+    /// The send's own options; `None` if the program has set none. Read them with [`policy`](Self::policy).
+    #[prost(message, optional, boxed, tag = "21")]
+    pub(super) policy: Option<Box<StoredPolicy>>,
+    /// True once the event `SendFailed` is recorded. If an operator's retry fails too, no second one follows.
+    #[prost(bool, tag = "22")]
+    pub(super) is_failure_recorded: bool,
+    /// The saga whose compensation this send repeats, as `COMMAND/KEY[/PRINCIPAL]`. It is only shown to operators.
+    #[prost(string, optional, tag = "26")]
+    pub(super) compensated_saga: Option<String>,
 }
 
 impl SendRecord {
@@ -141,6 +153,27 @@ impl SendRecord {
         }
     }
 
+    pub(super) fn policy(&self) -> StoredPolicy {
+        self.policy.as_deref().copied().unwrap_or_default()
+    }
+
+    /// True if the event of another failure has led to this send.
+    pub(super) fn follows_failure(&self) -> bool {
+        let cause = self.cause.as_ref().or(self.series.as_deref());
+        cause.is_some_and(|cause| cause.follows_failure)
+    }
+
+    /// The value of a pointer that makes this send due at `due`.
+    pub(super) fn pointer_value(&self, due: Time) -> Bytes {
+        let value = PointerValue {
+            command: self.command.name.clone(),
+            set_after: due.set_after,
+            limit: self.limit,
+            is_urgent: self.policy().is_urgent,
+        };
+        value.encode_to_vec().into()
+    }
+
     pub(crate) fn is_dead_letter(&self) -> bool {
         self.due.is_none()
     }
@@ -167,6 +200,21 @@ impl SendRecord {
         Some(QUEUE.pointer(self.due?, self.nonce, name))
     }
 
+    /// When the send expires. A send that was passed to another application no longer does, since only the answer of
+    /// that application says whether it has run. Neither does a dead letter, which waits for an operator.
+    pub(super) fn expiry(&self) -> Option<Time> {
+        if self.job.is_some() || self.is_dead_letter() { None } else { self.policy().expiry() }
+    }
+
+    /// The key of the second pointer of a send that expires. That pointer is urgent and has no limit, so the send
+    /// expires on time even behind a backlog.
+    pub(super) fn expiry_pointer(&self, name: &str) -> Option<StreamName> {
+        // A dead letter has no pointers. Unlike `expiry`, this ignores `job`, which is set before the pointer is
+        // deleted.
+        self.due?;
+        Some(QUEUE.pointer(self.policy().expiry()?, self.nonce, name))
+    }
+
     /// Adds the record and a new pointer for `due` to `writes`. Without `due`, the send is a dead letter without a
     /// pointer.
     pub(crate) fn write(
@@ -179,9 +227,11 @@ impl SendRecord {
         self.due = due;
         self.nonce = commands.node.host.random();
 
-        // Use a higher format number if the send has a `key`, a `limit` or a `job`. An older build then rejects the
-        // record, instead of ignoring these fields and running the send wrongly.
-        let value = if self.key.is_some() || self.limit.is_some() {
+        // Use a higher format number if the send has a `policy`, a `key`, a `limit` or a `job`. An older build then
+        // rejects the record, instead of ignoring these fields and running the send wrongly.
+        let value = if !self.policy().may_be_ignored() {
+            encode_as(FORMAT_OF_POLICIES, &self)
+        } else if self.key.is_some() || self.limit.is_some() {
             encode_as(FORMAT_OF_KEYS, &self)
         } else if self.job.is_some() {
             encode_as(FORMAT_OF_CALLS, &self)
@@ -190,9 +240,16 @@ impl SendRecord {
         };
         writes.put(key(name), value);
 
+        if let Some(pointer) = self.expiry_pointer(name)
+            && self.job.is_none()
+        {
+            let command = self.command.name.clone();
+            let value = PointerValue { command, is_urgent: true, ..PointerValue::default() };
+            writes.put(pointer, value.encode_to_vec().into());
+        }
         if let Some(due) = due {
             let pointer = QUEUE.pointer(due, self.nonce, name);
-            writes.put(pointer, PointerValue::of(due, &self.command.name, self.limit));
+            writes.put(pointer, self.pointer_value(due));
             // The send is due after a delay, so record the journal time and the wall time with it. Journal time stands
             // still while all nodes are stopped. The next leader measures such a downtime from these two values, and
             // shortens the delay by that much.
@@ -213,6 +270,9 @@ impl SendRecord {
             writes.require(key(name), Some(offset));
         }
         if let Some(pointer) = self.pointer(name) {
+            writes.delete(pointer);
+        }
+        if let Some(pointer) = self.expiry_pointer(name) {
             writes.delete(pointer);
         }
         writes.delete(key(name));

@@ -1,18 +1,27 @@
 //! The state and the metrics of a node's sends and schedules. They live as long as the node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use catga_core::Timestamp;
 use catga_core::sorted::VecMap;
+use catga_core::{Fault, Timestamp};
+use catga_host::BoxFuture;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
+use super::backlog::BacklogMetrics;
 use super::schedules::{CheckedSchedule, LATE_MAX_MS};
 use crate::base::metrics::{Family, Metrics};
 use crate::calls::Calls;
+use crate::command::Commands;
 use crate::scheduler::Scheduler;
 use crate::{Finding, FindingCode};
+
+/// Finds out whether a subscriber takes the failure event of a name. The node passes this function in, so that `sends`
+/// does not depend on `subscribers`.
+pub(crate) type IsFailureWanted =
+    for<'a> fn(&'a Commands, &'a str) -> BoxFuture<'a, Result<bool, Fault>>;
 
 /// The state of a node's sends that is kept when the ownership of jobs changes, as with a new leader. State that must
 /// be dropped at such a change is in [`SendJob`](super::SendJob).
@@ -25,13 +34,24 @@ pub(crate) struct SendRuntime {
     /// The schedules that are due but have not made their send yet. Maps a schedule's name to the wall time at which it
     /// was due.
     pub(super) due_schedules: Mutex<VecMap<String, u64>>,
+    pub(super) is_failure_wanted: IsFailureWanted,
+    /// What the node last found out about subscribers of `SendFailed`.
+    pub(super) wanted: Mutex<Option<WantedAt>>,
     pub(super) metrics: SendMetrics,
+}
+
+/// Whether a subscriber took `SendFailed`, at a time of the host's clock.
+#[derive(Clone, Copy)]
+pub(super) struct WantedAt {
+    pub(super) is_wanted: bool,
+    pub(super) at: Duration,
 }
 
 pub(super) struct SendMetrics {
     /// The number of waiting sends and of dead letters. Only the leader reports them, so that the values can be summed
     /// over the cluster.
     pub(super) open: Family<Gauge>,
+    pub(super) backlogs: BacklogMetrics,
     /// The attempts, by their outcome.
     attempts: Family<Counter>,
     /// The sends that began no saga, because a saga with their key existed already.
@@ -42,10 +62,12 @@ impl SendRuntime {
     pub(crate) fn new(
         calls: Arc<Calls>,
         schedules: Vec<CheckedSchedule>,
+        is_failure_wanted: IsFailureWanted,
         metrics: &Metrics,
     ) -> Arc<Self> {
         let metrics = SendMetrics {
             open: metrics.add("sends", "Sends that have not run, as reported by the leader", None),
+            backlogs: BacklogMetrics::new(metrics),
             attempts: metrics.add("send_attempts", "Attempts at sends", None),
             joined_sagas: metrics.add("sagas_joined", "Sends whose key has a saga already", None),
         };
@@ -54,8 +76,15 @@ impl SendRuntime {
             calls,
             schedules,
             due_schedules: Mutex::default(),
+            is_failure_wanted,
+            wanted: Mutex::default(),
             metrics,
         })
+    }
+
+    /// Brings the depth and the age of each command's backlog up to date, for a scrape.
+    pub(crate) fn update_backlog_metrics(&self) {
+        self.metrics.backlogs.update(self.scheduler.node.host.wall_ms());
     }
 
     /// One finding for each schedule that has been due for longer than [`LATE_MAX_MS`].

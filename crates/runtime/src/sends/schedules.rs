@@ -24,7 +24,9 @@ mod occurrence;
 mod record;
 mod status;
 
-use catga_core::{Command, EncodedCommand, Fault, Timestamp};
+use std::time::Duration;
+
+use catga_core::{Command, EncodedCommand, Fault, Retry, SendPolicy, Timestamp};
 use catga_host::BoxFuture;
 
 use self::cron::Cron;
@@ -71,6 +73,8 @@ pub struct Schedule {
     /// The parsed expression, or why it is invalid. The error is reported when the node starts.
     cron: Result<Cron, String>,
     missed: Missed,
+    /// The retries and the timeout of each occurrence.
+    policy: SendPolicy,
     /// The name of the command.
     command: &'static str,
     make: MakeCommand,
@@ -99,6 +103,8 @@ pub(crate) struct CheckedSchedule {
     pub(crate) name: String,
     cron: Cron,
     missed: Missed,
+    /// The retries and the timeout of each occurrence.
+    policy: SendPolicy,
     /// The name of the command.
     pub(super) command: &'static str,
     make: MakeCommand,
@@ -120,6 +126,7 @@ impl Schedule {
             text: cron.to_owned(),
             cron: Cron::parse(cron),
             missed: Missed::default(),
+            policy: SendPolicy::default(),
             command: C::NAME,
             make: Box::new(move |at| EncodedCommand::of(&command(at))),
             run: CheckedSchedule::run_boxed,
@@ -132,13 +139,27 @@ impl Schedule {
         Self { missed, ..self }
     }
 
+    /// Gives each occurrence this [`retry`](catga_core::SendOptions::retry).
+    #[must_use]
+    pub fn retry(mut self, retry: Retry) -> Self {
+        self.policy.retry = Some(retry);
+        self
+    }
+
+    /// Gives each occurrence this [`attempt_timeout`](catga_core::SendOptions::attempt_timeout).
+    #[must_use]
+    pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
+        self.policy.attempt_timeout = Some(timeout);
+        self
+    }
+
     /// Validates the schedule at the start of a node. `others` are the schedules that were validated before.
     pub(crate) fn check(
         self,
         catalog: &Catalog,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self { name, text, cron, missed, command, make, run } = self;
+        let Self { name, text, cron, missed, policy, command, make, run } = self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
         if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {
@@ -148,8 +169,9 @@ impl Schedule {
             return Err(invalid("another schedule has this name".to_owned()));
         }
         catalog.check_source_of(command).map_err(invalid)?;
+        policy.check().map_err(invalid)?;
         let cron = cron.map_err(invalid)?;
-        Ok(CheckedSchedule { name, cron, missed, command, make, run })
+        Ok(CheckedSchedule { name, cron, missed, policy, command, make, run })
     }
 }
 

@@ -4,8 +4,10 @@
 //! The writes become part of the transaction's own effect. So a send exists exactly if its transaction has committed.
 
 use catga_core::sorted::{VecMap, VecSet};
-use catga_core::{Due, Fault, FaultCode, StagedSend};
+use catga_core::{Due, Fault, FaultCode, StagedSend, Timestamp};
 
+use super::kept_status::KeptStatus;
+use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
 use super::{SendRecord, key};
 use crate::command::Commands;
@@ -40,7 +42,7 @@ pub(crate) fn stage(
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency } => {
+            StagedSend::Send { command, due, name, key, concurrency, policy } => {
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;
                 }
@@ -60,6 +62,12 @@ pub(crate) fn stage(
                 record.cause = (!is_of_series || is_due_at_once).then_some(cause);
                 record.sent_ms = (!is_due_at_once).then(|| now.wall.as_millis());
 
+                record.policy = StoredPolicy::of(policy, wall_time_of(*due, now));
+                if policy.keep_status.is_some() {
+                    let name = name.as_deref().ok_or_else(|| status_without_name(&record))?;
+                    KeptStatus::open(name, &record, &mut writes);
+                }
+
                 let name = name.as_ref().unwrap_or(&record.id).clone();
                 record.write(commands, &name, Some(now.time_of(*due)), &mut writes);
             }
@@ -67,6 +75,20 @@ pub(crate) fn stage(
         }
     }
     Ok(writes)
+}
+
+/// The wall time at which a send becomes due.
+fn wall_time_of(due: Due, now: Now) -> Timestamp {
+    match due {
+        Due::After(wait) => now.wall_at(now.after(wait)),
+        Due::At(time) => time,
+    }
+}
+
+#[cold]
+fn status_without_name(send: &SendRecord) -> Fault {
+    let command = &send.command.name;
+    Fault::invalid(format!("cannot send `{command}`: `keep_status` needs a name; add `.named(…)`"))
 }
 
 /// Fails if the new `sends` would exceed `limits.sends`.
@@ -86,7 +108,7 @@ fn check_room(
         "{new} more sends would exceed the limit of {} that wait (`limits.sends`); try again later",
         commands.node.limits.sends
     );
-    Err(Fault::new(FaultCode::Overloaded, message))
+    Err(Fault::no_room(message))
 }
 
 /// The [`Cause`] that `sender` passes on to a new send: the event or command that has led to it. If the new send

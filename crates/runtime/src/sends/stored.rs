@@ -18,9 +18,9 @@ use super::{SendRecord, key};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
+use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
-use crate::scheduler::pointer::PointerValue;
-use crate::scheduler::time::Time;
+use crate::scheduler::time::{Now, Time};
 
 /// The prefix of the [`SendFailures`]. The name of the send follows it.
 pub(crate) const FAILURES_PREFIX: &str = "catga.agenda/send-failures/";
@@ -159,8 +159,10 @@ impl StoredSend {
         if let Some(former_retry) = self.retry_pointer() {
             writes.delete(former_retry);
         }
-        let value = PointerValue::of(due, &self.record.command.name, self.record.limit);
-        writes.put(self.retry_pointer_at(due), value);
+        writes.put(self.retry_pointer_at(due), self.record.pointer_value(due));
+        if due.set_after.is_some() {
+            record_clocks(Now::of(commands), &mut writes);
+        }
         let separate = SendFailures { send: self.offset.0, failures: self.record.failures };
         writes.put(failures_key, encode(&separate));
         writes
@@ -188,7 +190,6 @@ mod tests {
 
     use super::*;
     use crate::Builder;
-    use crate::scheduler::time::Now;
 
     #[tokio::test]
     async fn the_first_pointer_starts_a_large_send_that_has_lost_the_pointer_of_its_retry() {

@@ -4,15 +4,15 @@
 //! The worker reads the send, and makes one attempt if the pointer still belongs to that send. If the send was replaced
 //! or removed, the pointer is *stale*, and the worker only deletes it.
 //!
-//! A send becomes a dead letter in `DueSend::run`, in [`due_send`]: when an attempt fails with a permanent error, or
-//! still fails after `limits.retry_period`. The send's record is then written again without a due time and without a
-//! pointer, so no worker starts for it until an operator retries it.
-//!
-//! - [`due_send`] makes the attempt, and records its success or its failure.
+//! - [`due_send`] makes the attempt, and records its success.
+//! - [`failure`] records a failure: the send is retried, or becomes a dead letter. It also drops an expired send.
+//! - [`ending`] adds what the program wants to know about the end: the kept status, and the event `SendFailed`.
 //! - [`handler`] calls the command's handler, whichever kind it is.
 //! - [`report`] passes the result to the log, the metrics and the supervisor.
 
 mod due_send;
+mod ending;
+mod failure;
 mod handler;
 mod report;
 
@@ -36,7 +36,8 @@ pub(super) async fn run(sends: &SendRuntime, mailbox: &Mailbox) -> Result<(), Fa
     handle_pointers(sends, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
-/// Attempts the send if one of the due `pointers` belongs to it, and then deletes the stale pointers.
+/// Drops the send if it has expired, or attempts it if one of the due `pointers` belongs to it. Then deletes the stale
+/// pointers.
 async fn handle_pointers(
     sends: &SendRuntime,
     mailbox: &Mailbox,
@@ -45,9 +46,12 @@ async fn handle_pointers(
     let scheduler = &*sends.scheduler;
     let commands = &scheduler.commands;
     let name = mailbox.job.as_str();
-    if let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await?
-        && send.is_due(&*commands.node.journal, pointers).await?
-    {
+    let Some(mut send) = StoredSend::read(&*commands.node.journal, name).await? else {
+        return remove_stale(scheduler, name, pointers).await;
+    };
+    let is_due = send.is_due(&*commands.node.journal, pointers).await?;
+    let may_expire = send.record.expiry().is_some();
+    if is_due || may_expire {
         // Skip the send if another node runs this command's sends: that node finds the same pointers. Also skip it if
         // it is paused, or held (as after a restore): the scheduler finds its pointers again once an operator resumes
         // it.
@@ -60,12 +64,20 @@ async fn handle_pointers(
 
         let span = tracing::debug_span!(target: LOG_TARGET, "send", name, command = send.record.command.name);
         let removal = send.removal();
-        let context = send.record.context.to_context();
+        let mut context = send.record.context.to_context();
+        context.failed_attempts = send.record.failures.attempts;
+        // The deadline limits a handler with a `Tx`, and the supervisor any other.
+        if let Some(timeout) = send.record.policy().attempt_timeout()
+            && !scheduler.catalog.is_plain(&send.record.command.name)
+        {
+            context.deadline = Some(timeout);
+        }
         let work = &mailbox.work;
-        DueSend { sends, scheduler, work, name, send, context, removal }
-            .run()
-            .instrument(span)
-            .await?;
+        let due_send = DueSend { sends, scheduler, work, name, send, context, removal };
+        let has_expired = may_expire && Box::pin(due_send.drop_if_expired()).await?;
+        if is_due && !has_expired {
+            due_send.run().instrument(span).await?;
+        }
         work.advanced();
     }
     remove_stale(scheduler, name, pointers).await
@@ -93,7 +105,10 @@ async fn remove_stale(
     let failures = journal.record(&failures_key(name)).await?;
     let send = StoredSend::read(journal, name).await?;
     if let Some(send) = &send {
-        stale.records.retain(|deletion| !send.has_pointer(&deletion.key));
+        let expiry_pointer = send.record.expiry_pointer(name);
+        let is_own =
+            |key: &StreamName| send.has_pointer(key) || expiry_pointer.as_ref() == Some(key);
+        stale.records.retain(|deletion| !is_own(&deletion.key));
     }
     if let Some(failures) = failures
         && !send.is_some_and(|send| send.has_separate_failures())

@@ -8,6 +8,7 @@
 //! - [`queue`] holds the failed events of one subscriber, and infers from them whether a called system is down.
 //! - [`parked`] holds the events that wait behind one failed event.
 //! - [`retries`] says when each failed event is attempted again, and moves slow attempts to tasks.
+//! - [`wanted`] finds out whether the program reacts to a last failure.
 //! - [`admin`] lists dead letters for operators, and records their requests to retry or discard one.
 //! - [`requests`] defines these requests, and has the owner carry them out.
 
@@ -16,3 +17,4 @@ pub(crate) mod parked;
 pub(crate) mod queue;
 pub(crate) mod requests;
 pub(crate) mod retries;
+pub(crate) mod wanted;

@@ -7,6 +7,7 @@
 //! - [`target`] is what gets the events: a subscriber, an outbox or an inbox. It also classifies their errors.
 //! - [`methods`] selects the method of a subscriber that takes an event.
 //! - [`supervision`] gives one call its time limit and its span.
+//! - [`retry_policy`] has the number of attempts, and the delays between them.
 //! - [`lineage`] tells the subscribers about restores from backups, so that a restore changes no idempotency key.
 //! - [`pause`] pauses a subscriber that cannot go on, until an operator resumes it or skips the event.
 //! - [`interruption`] stops a subscriber that an operator has paused.
@@ -40,6 +41,7 @@ pub(crate) mod ownership_epoch;
 mod pages;
 pub(crate) mod pause;
 mod processing;
+mod retry_policy;
 pub(crate) mod run;
 mod supervision;
 pub(crate) mod target;

@@ -7,12 +7,15 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{Each, Event, Layer, Offset, OnFailure, RecordedEvent, StartFrom, Subscriber};
+use catga_core::{
+    Each, Event, Layer, Offset, OnFailure, RecordedEvent, Retry, StartFrom, Subscriber,
+};
 use catga_journal::Watermark;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::SIGNALLED;
+use super::backlog::Backlog;
 use super::cursors::cursor::Cursor;
 use super::dead_letters::queue::DeadLetterQueue;
 use super::delivery::methods::Method;
@@ -42,6 +45,8 @@ pub(crate) struct Subscription {
     pub(super) from: StartFrom,
     /// Whether later events of a stream wait behind a dead letter of that stream.
     pub(super) on_failure: OnFailure,
+    /// The subscriber's own [policy](super::delivery) for retries, which overrides `limits.delivery_attempts`.
+    pub(super) retry: Option<Retry>,
     /// The subscriber's own time limit for one attempt, which overrides `limits.attempt_timeout`.
     pub(super) attempt_timeout: Option<Duration>,
     /// `None` if the subscriber gets one event at a time.
@@ -50,6 +55,8 @@ pub(crate) struct Subscription {
     /// The views that the subscriber's service reads. An event is delivered only after they have folded it.
     pub(super) views: Views,
     pub(super) status: Mutex<SubscriberStatus>,
+    /// The oldest event that waited at the last look.
+    pub(super) backlog: Mutex<Backlog>,
     /// With `each = "node"`, the stored cursors: first the one for the subscriber's current name, then one for each
     /// `past_name` (the name of an earlier subscriber whose work it continues). Set before the task starts, unless the
     /// node stores no cursors.
@@ -94,6 +101,7 @@ impl Subscription {
         subscription.on_failure = H::ON_FAILURE;
         subscription.views = views;
         subscription.categories = H::Event::CATEGORIES;
+        subscription.retry = H::RETRY;
         subscription.attempt_timeout = H::ATTEMPT_TIMEOUT;
         // The condition is `const`, so that the code for concurrent delivery is left out of a program in which no
         // subscriber has a `concurrency`.
@@ -117,11 +125,13 @@ impl Subscription {
             each,
             from: StartFrom::Now,
             on_failure: OnFailure::Park,
+            retry: None,
             attempt_timeout: None,
             concurrency: None,
             target,
             views: Views::default(),
             status: Mutex::new(SubscriberStatus::new(name, each)),
+            backlog: Mutex::default(),
             node_cursors: OnceLock::new(),
             siblings: OnceLock::new(),
             queue: Mutex::default(),
@@ -173,6 +183,10 @@ impl Subscription {
             _ if status.is_owner => applied.0.saturating_sub(status.cursor.0),
             _ => 0,
         };
+        if status.is_owner {
+            let now_ms = commands.node.host.wall_ms();
+            status.backlog_age = self.backlog.lock().age(status.cursor, now_ms);
+        }
 
         if let Some(monitor) = self.target.monitor() {
             monitor.add_to(&mut status);
@@ -181,7 +195,6 @@ impl Subscription {
         // A pause after an error stays visible, even if an operator has paused the subscriber too.
         if self.is_paused_by_operator(commands) && !self.is_paused() {
             status.state = SubscriberState::PausedByOperator;
-            status.behind = 0;
         }
         status
     }

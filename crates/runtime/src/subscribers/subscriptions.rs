@@ -12,7 +12,8 @@ use super::each_node::cursor_store::CursorStore;
 use super::each_node::node_cursors::{self, NodeCursors};
 use super::renames::ownerless::ForeignCursors;
 use super::renames::ownerless_files::OwnerlessFiles;
-use super::{SIGNALLED, Subscription};
+use super::{SIGNALLED, Subscription, backlog};
+use crate::base::failure_events::is_failure_event;
 use crate::command::Commands;
 use crate::{Finding, SubscriberStatus};
 
@@ -79,6 +80,11 @@ impl Subscriptions {
     pub(crate) fn start(&self, commands: &Arc<Commands>, head_at_start: Offset) -> Vec<Task> {
         let host = &commands.node.host;
 
+        let taken = self.all.iter().flat_map(|subscription| subscription.events).copied();
+        commands
+            .taken_failures
+            .get_or_init(|| taken.filter(|name| is_failure_event(name)).collect());
+
         let siblings: Vec<_> = self.recorded_names().map(ToOwned::to_owned).collect();
         let spawn = |subscription: &Arc<Subscription>| {
             // This cannot fail, since a node starts only once.
@@ -94,6 +100,11 @@ impl Subscriptions {
 
         let follow_pauses = interruption::follow_pauses(commands.clone(), self.all.clone());
         tasks.push(host.spawn("pauses", Box::pin(follow_pauses)));
+
+        if !self.all.is_empty() {
+            let follow_backlogs = backlog::follow(commands.clone(), self.all.clone());
+            tasks.push(host.spawn("backlogs", Box::pin(follow_backlogs)));
+        }
 
         // File I/O blocks, so the cursors of node subscribers are written on a separate thread.
         if !self.cursors.all.is_empty() {

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use catga_core::{DomainError, Due, StagedSend, Tx};
+use catga_core::{DomainError, Due, SendPolicy, StagedSend, Tx};
 use catga_runtime::payload_json;
 
 use super::Then;
@@ -64,7 +64,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
 fn listed(sends: &[StagedSend]) -> String {
     super::numbered(sends.iter().map(|send| match send {
-        StagedSend::Send { command, due, name, key, concurrency } => {
+        StagedSend::Send { command, due, name, key, concurrency, policy } => {
             let due = match due {
                 Due::After(wait) if wait.is_zero() => "at once".to_owned(),
                 Due::After(wait) => format!("after {wait:?}"),
@@ -74,7 +74,10 @@ fn listed(sends: &[StagedSend]) -> String {
             let key = key.as_ref().map(|key| format!(", with the key {key}")).unwrap_or_default();
             let limit = concurrency.as_ref().map(|(key, n)| format!(", {n} at a time for {key}"));
             let limit = limit.unwrap_or_default();
-            format!("`{}` {} {due}{name}{key}{limit}", command.name, payload_json(&command.payload))
+            let has_policy = *policy != SendPolicy::default();
+            let policy = if has_policy { format!(", with {policy:?}") } else { String::new() };
+            let payload = payload_json(&command.payload);
+            format!("`{}` {payload} {due}{name}{key}{limit}{policy}", command.name)
         }
         StagedSend::Unsend(name) => format!("unsend {name}"),
     }))

@@ -1,20 +1,13 @@
 <script lang="ts">
-  import { cluster, format, get, path, poll, session, t, type Schemas } from '../../lib';
-  import { Card, Loaded, Notice, Page, Text } from '../../ui';
+  import { cluster, format, get, poll, session, t, type Schemas } from '../../lib';
+  import { Card, Loaded, Notice, Page, Problem, Text } from '../../ui';
   import Applications from './Applications.svelte';
-  import DeadSends from './DeadSends.svelte';
   import { groupsOf } from './groups';
   import Leases from './Leases.svelte';
   import LetterGroup from './LetterGroup.svelte';
+  import { followEvents, followSends } from './letters.svelte';
   import type { PauseList } from './pauses';
-  import {
-    failuresOf,
-    importsOf,
-    jobsOf,
-    readersOf,
-    tablesWithLetters,
-    troubleOf,
-  } from './reports';
+  import { failuresOf, importsOf, jobsOf, readersOf, troubleOf } from './reports';
   import Schedules from './Schedules.svelte';
   import SendDialog from './SendDialog.svelte';
   import Sends from './Sends.svelte';
@@ -29,40 +22,11 @@
     (cluster.data?.nodes ?? []).filter((it) => !it.report).map((it) => it.name),
   );
 
-  const letters = poll(async () => {
-    // Each poll reads the names anew. As dependencies they would empty the card at each change.
-    await Promise.resolve();
-    // The owner of a subscriber may be silent, so those without a report are asked too.
-    const isClean = (name: string) => readers.some((it) => it.name === name && !it.deadLetters);
-    const names = new Set([
-      ...readers.filter((it) => it.deadLetters).map((it) => it.name),
-      ...(subscribers.data?.items ?? [])
-        .filter((it) => it.each === 'cluster' && it.deadLetters !== 0 && !isClean(it.name))
-        .map((it) => it.name),
-      // A bare name means the subscriber, if there is one.
-      ...tablesWithLetters(cluster.data).map((table) =>
-        subscribers.data?.items.some((it) => it.name === table) ? `table:${table}` : table,
-      ),
-    ]);
-    const lists = [...names].sort().map(async (name) => {
-      const list = await get<Schemas['DeadLetters']>(
-        path`/cluster/subscribers/${name}/dead-letters`,
-      );
-      return groupsOf(name, list.deadLetters).map((group) => ({
-        group,
-        isHeld: list.held === true,
-      }));
-    });
-    return (await Promise.all(lists)).flat();
-  });
-  const isKnown = $derived(cluster.data !== undefined && subscribers.data !== undefined);
-  $effect(() => {
-    if (isKnown) void letters.refresh();
-  });
-
-  const listed = $derived(
-    (letters.data ?? []).reduce((sum, { group }) => sum + group.letters.length, deadSends ?? 0),
-  );
+  const events = followEvents();
+  const sends = followSends();
+  const eventGroups = $derived(groupsOf(events.data ?? []));
+  const sendGroups = $derived(groupsOf(sends.data?.items ?? []));
+  const listed = $derived((events.data?.length ?? 0) + (deadSends ?? 0));
   const trouble = $derived(troubleOf(cluster.data));
   const failures = $derived(failuresOf(cluster.data));
   const headline = $derived.by(() => {
@@ -117,19 +81,25 @@
         />{/snippet}
     </Notice>
   {/each}
-  {#if listed || letters.problem}
+  {#if listed || events.problem}
     <Card title={t('deliveries.letters')}>
       {#snippet aside()}{t(
           session.may('reader') ? 'deliveries.byCause' : 'deliveries.byEvent',
         )}{/snippet}
-      <Loaded of={letters}>
-        {#snippet children(groups)}
-          {#each groups as { group, isHeld } (JSON.stringify([group.subscriber, group.cause]))}
-            <LetterGroup {group} {isHeld} ondone={letters.refresh} />
-          {/each}
-        {/snippet}
+      <Loaded of={events}>
+        {#each eventGroups as group (group.key)}
+          <LetterGroup {group} ondone={events.refresh} />
+        {/each}
       </Loaded>
-      {#if deadSends}<DeadSends count={deadSends} />{/if}
+      {#each sendGroups as group (group.key)}
+        <LetterGroup {group} ondone={sends.refresh} />
+      {/each}
+      {#if sends.problem}<Problem problem={sends.problem} />{/if}
+      {#if sends.data?.isFull && (deadSends ?? 0) > sends.data.items.length}
+        <p class="dim small more">
+          {t('deliveries.firstOf', { shown: sends.data.items.length, count: deadSends })}
+        </p>
+      {/if}
     </Card>
   {/if}
   <Subscribers {subscribers} {readers} {failures} {pauses} />
@@ -139,3 +109,9 @@
   {#if session.may('reader')}<Leases />{/if}
   {#if session.may('reader')}<SendDialog />{/if}
 </Page>
+
+<style>
+  .more {
+    padding: 8px 14px;
+  }
+</style>

@@ -3,43 +3,39 @@
   import { repair } from '../../lib/repair';
   import { Action } from '../../ui';
 
-  let { sends, ondone }: { sends: Schemas['CatgaSend'][]; ondone: () => void } = $props();
-  const count = $derived(sends.length);
-  const command = $derived(sends[0]?.command);
+  let { send, ondone }: { send: Schemas['CatgaSend']; ondone: () => void } = $props();
+  const { name, command, version, running, attempts, lastError } = $derived(send);
   // With its version, a request cannot change another send that has taken the name.
-  const seen = $derived(sends.map(({ name, version }) => ({ name, version })));
-  const isRunning = $derived(sends.some((it) => it.running));
-  const operands = $derived(seen.flatMap((it) => it.name ?? []));
-  // A command changes one send, so a group has none.
-  const args = (...words: string[]) =>
-    count === 1 ? ['sends', ...words, `--if-version=${seen[0]?.version}`] : undefined;
+  const seen = $derived({ name, version });
+  const operands = $derived(name === undefined ? [] : [name]);
+  const args = (...words: string[]) => ['sends', ...words, `--if-version=${version}`];
+  // The texts that groups of dead letters use too depend on a count.
+  const one = { count: 1 };
 </script>
 
 <Action
-  label={t('deliveries.discard', { count })}
-  title={t('deliveries.discardSends', { count, command })}
-  args={isRunning ? args('discard', '--force') : args('discard')}
+  label={t('deliveries.discard', one)}
+  title={t('deliveries.discardSend', { command })}
+  args={running ? args('discard', '--force') : args('discard')}
   {operands}
-  jobs={isRunning
-    ? undefined
-    : () => seen.map((send) => () => repair('DELETE', '/cluster/sends/-', send))}
-  typed={count}
-  errors={() => sends.map((it) => it.lastError)}
+  jobs={running ? undefined : () => [() => repair('DELETE', '/cluster/sends/-', seen)]}
+  typed={1}
+  errors={() => [lastError]}
   danger
   {ondone}
 >
-  {t(isRunning ? 'deliveries.discardRunning' : 'deliveries.discardSends.effect', { count })}
+  {t(running ? 'deliveries.discardRunning' : 'deliveries.discardSends.effect', one)}
 </Action>
-{#if !isRunning && sends.every((it) => it.attempts)}
+{#if !running && attempts}
   <Action
-    label={t('deliveries.retry', { count })}
-    title={t('deliveries.retrySends', { count, command })}
+    label={t('deliveries.retry', one)}
+    title={t('deliveries.retrySend', { command })}
     args={args('retry')}
     {operands}
-    jobs={() => seen.map((send) => () => repair('POST', '/cluster/sends/-/retry', send))}
+    jobs={() => [() => repair('POST', '/cluster/sends/-/retry', seen)]}
     primary
     {ondone}
   >
-    {t('deliveries.retrySends.effect', { count })}
+    {t('deliveries.retrySends.effect', one)}
   </Action>
 {/if}

@@ -2,6 +2,7 @@
 <script lang="ts">
   import { format, get, load, route, setQuery, t, type Schemas } from '../../lib';
   import { Badge, Dialog, Json, Loaded, Text } from '../../ui';
+  import CompensatedSaga from './CompensatedSaga.svelte';
   import SendActions from './SendActions.svelte';
   import WorkAction from './WorkAction.svelte';
 
@@ -14,12 +15,18 @@
 
 <Dialog title={t('deliveries.send')} bind:open={() => name !== undefined, close}>
   <Loaded of={send}>
-    {#snippet children({ command, due, attempts, lastError, payload, running })}
+    {#snippet children({ command, due, attempts, lastError, payload, running, compensatedSaga })}
       <dl>
         <dt>{t('deliveries.name')}</dt>
         <dd><Text mono value={name ?? ''} /></dd>
         <dt>{t('deliveries.command')}</dt>
-        <dd><Text value={command} /></dd>
+        <dd>
+          <Text value={command} />
+          {#if compensatedSaga}
+            <CompensatedSaga saga={compensatedSaga} />
+            <div class="dim small">{t('deliveries.repeatedCompensation.why')}</div>
+          {/if}
+        </dd>
         <dt>{t('deliveries.due')}</dt>
         <dd>
           {due ? format.time(due) : t('deliveries.deadLetter')}
@@ -36,7 +43,7 @@
     {/snippet}
   </Loaded>
   {#snippet actions()}
-    {#if send.data}<SendActions sends={[send.data]} ondone={close} />{/if}
+    {#if send.data}<SendActions send={send.data} ondone={close} />{/if}
     {#if send.data?.name && send.data.due && !send.data.running && !send.data.attempts}
       <WorkAction
         verb="run"

@@ -1,6 +1,7 @@
 <script lang="ts">
   import { clock, format, href, route, session, t, type Schemas } from '../../lib';
   import { Badge, Table, Text } from '../../ui';
+  import CompensatedSaga from './CompensatedSaga.svelte';
   import { isPaused, type Pauses } from './pauses';
 
   let { sends, pauses }: { sends: Schemas['CatgaSend'][]; pauses?: Pauses } = $props();
@@ -18,9 +19,13 @@
     </tr>
   </thead>
   <tbody>
-    {#each sends as { name, command, lastError, attempts, due, running }, index (name ?? index)}
+    {#each sends as send, index (send.name ?? index)}
+      {const { name, command, lastError, attempts, due, running } = $derived(send)}
       <tr>
-        <th><Text value={command} /></th>
+        <th>
+          <Text value={command} />
+          {#if send.compensatedSaga}<CompensatedSaga saga={send.compensatedSaga} />{/if}
+        </th>
         {#if name !== undefined}
           <td>
             <a class="link" href={href(route.path, { ...route.query, send: name })}>
@@ -36,7 +41,7 @@
             </Badge>{:else if running}<Badge>{t('deliveries.running')}</Badge>{/if}
           {#if !due}<Badge tone="warn">
               {t('deliveries.deadLetter')}
-            </Badge>{:else if !isPaused(pauses, 'send', command)}{format.ago(due, clock.now)}{/if}
+            </Badge>{:else}{format.ago(due, clock.now)}{/if}
         </td>
       </tr>
     {/each}

@@ -80,6 +80,7 @@
           <th>{t('deliveries.state')}</th>
           <th>{t('deliveries.runsOn')}</th>
           <th class="num">{t('deliveries.behind')}</th>
+          <th class="num">{t('deliveries.backlogAge')}</th>
           <th class="num">{t('deliveries.letters')}</th>
           <th class="num">{t('deliveries.parked')}</th>
           <td></td>
@@ -88,6 +89,7 @@
       <tbody>
         {#each rows as { name, here, reader, state, nodes, messages } (name)}
           {const letters = $derived(reader?.deadLetters ?? here?.deadLetters)}
+          {const behind = $derived(reader?.behind ?? here?.behind)}
           <tr>
             <th>
               <Text value={name} />
@@ -115,10 +117,10 @@
                 })}{:else}<Text value={reader?.nodes[0]} />{/if}
             </td>
             <td class="num">
-              {format.number(
-                state === 'paused-by-operator' ? undefined : (reader?.behind ?? here?.behind),
-              )}
+              <!-- A paused inbox does not ask its broker, and so counts no messages. -->
+              {format.number(state === 'paused-by-operator' && !behind ? undefined : behind)}
             </td>
+            <td class="num">{format.duration(reader?.backlogAgeMs)}</td>
             <td class={['num', { warn: letters }]}>{format.number(letters)}</td>
             <td class="num">{format.number(reader?.parked ?? here?.waiting)}</td>
             <td class="num buttons">

@@ -1,24 +1,28 @@
 import { grouped } from '../../lib/grouped';
 import type { Schemas } from '../../lib/view';
 
-/** A viewer gets no stream, error or cause. */
-export type Letter = Omit<Schemas['Letter'], Data> & Partial<Pick<Schemas['Letter'], Data>>;
-type Data = 'stream' | 'error' | 'cause';
+/** A viewer gets no stream, error or cause, and no id of a send. */
+export type Letter = Schemas['CatgaLetter'];
 
-/** The dead letters of one subscriber that have the same cause. A viewer gets no causes, and so groups by event. */
+/** The dead letters of one source that have the same cause. A viewer gets no causes, and so groups by message. */
 export interface Group {
-  subscriber: string;
+  key: string;
+  kind: string;
+  source: string;
   cause: string;
   letters: Letter[];
   /** The events that wait behind them. */
   waiting: number;
 }
 
-export function groupsOf(subscriber: string, all: readonly Letter[]): Group[] {
-  return grouped(all, (it) => it.cause ?? it.name).map(([cause, letters]) => ({
-    subscriber,
-    cause,
-    letters,
-    waiting: letters.reduce((sum, it) => sum + it.waiting, 0),
-  }));
+const causeOf = (letter: Letter) => letter.cause ?? letter.message;
+
+export function groupsOf(all: readonly Letter[]): Group[] {
+  const keyOf = (letter: Letter) => JSON.stringify([letter.kind, letter.source, causeOf(letter)]);
+  return grouped(all, keyOf).flatMap(([key, letters]) => {
+    const [first] = letters;
+    if (!first) return [];
+    const waiting = letters.reduce((sum, letter) => sum + letter.waiting, 0);
+    return { key, kind: first.kind, source: first.source, cause: causeOf(first), letters, waiting };
+  });
 }

@@ -13,6 +13,8 @@ export interface Reader {
   pausedOn: string[];
   /** The highest numbers of any member. */
   behind: number;
+  /** How long its oldest event or row has waited, if one waits and its age is known. */
+  backlogAgeMs?: number;
   deadLetters: number;
   parked: number;
 }
@@ -23,7 +25,7 @@ export function readersOf(cluster: Nodes | undefined): Reader[] {
   for (const { name: node, report } of cluster?.nodes ?? []) {
     for (const { name, kind, isStopped, ...numbers } of report?.readers ?? []) {
       if (kind === 'projection') continue;
-      const reader = all.get(name) ?? {
+      const reader: Reader = all.get(name) ?? {
         name,
         kind,
         nodes: [],
@@ -35,6 +37,8 @@ export function readersOf(cluster: Nodes | undefined): Reader[] {
       all.set(name, reader);
       reader.nodes.push(node);
       if (isStopped) reader.pausedOn.push(node);
+      if (numbers.backlogAgeS != null)
+        reader.backlogAgeMs = Math.max(reader.backlogAgeMs ?? 0, numbers.backlogAgeS * 1000);
       for (const field of ['behind', 'deadLetters', 'parked'] as const)
         reader[field] = Math.max(reader[field], numbers[field]);
     }
@@ -44,13 +48,6 @@ export function readersOf(cluster: Nodes | undefined): Reader[] {
 
 export function jobsOf(cluster: Nodes | undefined): Schemas['CatgaJobs'] | undefined {
   return cluster?.nodes.find((node) => node.report?.jobs)?.report?.jobs ?? undefined;
-}
-
-/** The tables with dead letters, which only a finding names. */
-export function tablesWithLetters(cluster: Nodes | undefined): string[] {
-  return (cluster?.findings ?? []).flatMap(
-    ({ code, parameters }) => (code === 'table-dead-letters' && parameters.table) || [],
-  );
 }
 
 /** The findings about subscribers and bridges that fail or hang, with their names. */

@@ -24,8 +24,8 @@
   const id = $derived(route.query.q ?? '');
   type Match = ReturnType<typeof matches>[number];
   type Result = Found & { all: Match[]; pages: number };
-  /** The most streams with which a search goes on by itself. */
-  const STREAMS_MAX = 20;
+  /** The most matches with which a search goes on by itself. */
+  const MATCHES_MAX = 20;
   const scan = new Scan();
   /** The result that the next read continues. */
   let former: Result | undefined;
@@ -112,12 +112,11 @@
   }
 
   const all = $derived([...(names.data ?? []), ...(found.data?.all ?? [])]);
-  // A few streams are shown at once, but do not end the search: their saga may be older.
+  // A few matches are shown at once, but do not end the search. The key of a saga may also be the
+  // number in an older saga, or in an event.
   $effect(() => {
-    const { all = [], next, examined, pages = 0 } = found.data ?? {};
-    const areStreams = all.length && all.every(({ icon }) => icon === 'list' || icon === 'event');
-    if (next && examined && areStreams && all.length <= STREAMS_MAX && pages < PAGES_MAX)
-      searchOn();
+    const { all = [], next, pages = 0 } = found.data ?? {};
+    if (next && all.length && all.length <= MATCHES_MAX && pages < PAGES_MAX) searchOn();
   });
   $effect(() => {
     const [only, other] = all;

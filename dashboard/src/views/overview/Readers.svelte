@@ -43,14 +43,15 @@
             </td>
             <td>
               <Sparkline
-                values={trends && !paused ? levels(trends, 'lag', name) : []}
+                values={trends ? levels(trends, 'lag', name) : []}
                 {tone}
                 width={64}
                 label={t('overview.trend', { name })}
               />
             </td>
             <td class={['num', behind > 0 && tone]}>
-              {format.compact(paused ? undefined : behind)}
+              <!-- A paused inbox does not ask its broker, and so counts no messages. -->
+              {format.compact(paused && !behind ? undefined : behind)}
             </td>
           </tr>
         {/each}

@@ -1,5 +1,5 @@
 /** The causes of dead letters, which their finding does not have. */
-import { get, path, session, t, type Schemas } from '../../lib';
+import { get, session, t, type Schemas } from '../../lib';
 import { readers, type Nodes } from './nodes';
 
 const SUBSCRIBERS_MAX = 3;
@@ -16,9 +16,11 @@ export function withLetters(nodes: Nodes | undefined): string[] {
 export async function causesOf(subscribers: string[]): Promise<Map<string, string>> {
   const sentences = new Map<string, string>();
   for (const name of subscribers) {
-    const { deadLetters } = await get<Schemas['DeadLetters']>(
-      path`/cluster/subscribers/${name}/dead-letters`,
-    );
+    const { items: deadLetters } = await get<Schemas['CatgaLetters']>('/cluster/letters', {
+      kind: 'subscriber,outbox,inbox',
+      source: name,
+      limit: 1000,
+    });
     const causes = new Set(deadLetters.map((letter) => letter.cause));
     const groups = [...causes].map((cause) => deadLetters.filter((it) => it.cause === cause));
     const [largest = []] = groups.sort((a, b) => b.length - a.length);

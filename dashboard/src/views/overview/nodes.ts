@@ -34,7 +34,7 @@ export function readers(nodes: Nodes): Reader[] {
   );
 }
 
-/** True if an operator has paused the reader. Nobody counts its lag then. */
+/** True if an operator has paused the reader. */
 export function isPaused(nodes: Nodes, { kind, name }: Reader): boolean {
   return (
     !/^(projection|table)$/.test(kind) &&

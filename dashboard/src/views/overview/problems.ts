@@ -120,7 +120,7 @@ function countsOf(nodes: Nodes, { code, parameters }: Finding): Params {
 function placeOf({ code, parameters, node }: Finding): Pick<Trouble, 'icon' | 'href' | 'action'> {
   const { kind, subscriber, table } = parameters;
   if (code === 'requests-failing') {
-    const failed = href(['performance'], { list: 'failed' });
+    const failed = href(['performance'], { route: parameters.route });
     return { icon: 'call', href: failed, action: t('overview.open.failures') };
   }
   if (/^(sagas|steps)-/.test(code) || kind === 'saga') {

@@ -84,7 +84,13 @@
               )}
               <tr>
                 <td class="dim">{format.time(command.atMs)}</td>
-                <th scope="row"><Text value={command.message} /></th>
+                <th scope="row">
+                  {#if command.count}
+                    <a class="link" href={href(['performance'], { route: command.message })}>
+                      <Text value={command.message} />
+                    </a>
+                  {:else}<Text value={command.message} />{/if}
+                </th>
                 <td class="dim">
                   {#if command.forwardedTo}{t('performance.forwarded', {
                       node: command.node,

@@ -1,4 +1,8 @@
 import type { View } from '../../lib';
-import Performance from './Performance.svelte';
+import PerformanceView from './PerformanceView.svelte';
 
-export default { title: 'performance.title', icon: 'gauge', component: Performance } satisfies View;
+export default {
+  title: 'performance.title',
+  icon: 'gauge',
+  component: PerformanceView,
+} satisfies View;

@@ -6,6 +6,7 @@ pub(crate) use std::time::Duration;
 
 pub(crate) use catga::applications::{CallFaults, Export, Import, MemoryCalls};
 pub(crate) use catga::prelude::*;
+use catga::resilience::Retry;
 use catga::{Builder, Context, Limits, Personal, RootKeys, SagaHandle, SagaStatus};
 pub(crate) use catga::{FaultCode, Outcome, SagaState};
 use catga_host::{BoxFuture, Host};
@@ -100,6 +101,8 @@ pub(crate) struct Sign(pub(crate) String);
 pub(crate) struct Till {
     pub(crate) is_closed: AtomicBool,
     pub(crate) rings: AtomicU32,
+    /// The number of the attempt that the last ring has read.
+    pub(crate) attempt: AtomicU32,
 }
 
 pub(crate) struct Payments(pub(crate) Arc<Till>);
@@ -118,6 +121,7 @@ impl Payments {
 
     async fn ring(&self, Ring(seconds): Ring) -> Reply {
         let rings = self.0.rings.fetch_add(1, Ordering::Relaxed) + 1;
+        self.0.attempt.store(Context::current().attempt(), Ordering::Relaxed);
         tokio::time::sleep(Duration::from_secs(seconds)).await;
         match seconds {
             2 => Err(Fault::new(FaultCode::LogUnavailable, "a nested call has failed").into()),
@@ -158,6 +162,10 @@ pub(crate) struct Flow;
 pub(crate) enum Transact {
     SendCharge(i64),
     SendTransfer(u64),
+    /// Sends a [`Ring`] that fails, with three attempts.
+    RingThrice,
+    /// Sends a [`Transfer`] named `transfer`, and keeps its status.
+    WatchTransfer,
     Call,
     Load,
     Append,
@@ -186,6 +194,8 @@ impl Orders {
         match cmd {
             Transact::SendCharge(cents) => _ = tx.send(Charge { cents }),
             Transact::SendTransfer(seconds) => _ = tx.send(Transfer(seconds)),
+            Transact::RingThrice => _ = tx.send(Ring(13)).retry(Retry::fixed(3, SECOND)),
+            Transact::WatchTransfer => _ = tx.send(Transfer(0)).named("transfer").keep_status(DAY),
             Transact::Call => _ = self.1.send(Charge { cents: 1 }).await?,
             Transact::Load => _ = tx.load::<Account>(&1).await?,
             Transact::Append => tx.append(Charged { account: 1, cents: 1 }),

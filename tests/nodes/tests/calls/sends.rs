@@ -1,5 +1,9 @@
 //! Sends that another application runs.
 
+use std::sync::atomic::Ordering;
+
+use catga::SendState;
+
 use crate::fixture::*;
 
 async fn send(shop: &Shop, command: Transact) {
@@ -97,7 +101,34 @@ fn a_job_that_is_running_at_each_crash_of_its_callee_is_not_run_again() {
             shop.kill_and_restart(PAYMENTS).await;
             shop.pass(MINUTE).await;
         }
-        assert_eq!(shop.till.rings.load(std::sync::atomic::Ordering::Relaxed), 5);
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 5);
         shop.assert_finds(ORDERS, "the process has ended during each").await;
+    });
+}
+
+#[test]
+fn the_policy_of_a_send_counts_the_attempts_of_the_callee_whose_handler_reads_them() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        send(&shop, Transact::RingThrice).await;
+        shop.pass(10 * MINUTE).await;
+        assert_eq!(waiting(&shop).await[0].due, None);
+        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 3);
+        assert_eq!(shop.till.attempt.load(Ordering::Relaxed), 3);
+    });
+}
+
+#[test]
+fn a_saga_that_rejects_before_the_caller_hears_of_it_is_no_rejected_send() {
+    run(1, async |host| {
+        let shop = Shop::without_saga(&host).await;
+        shop.till.is_closed.store(true, Ordering::Relaxed);
+        shop.disturb(|faults| faults.lost_responses = 1.0);
+        send(&shop, Transact::WatchTransfer).await;
+        shop.pass(5 * SECOND).await;
+        shop.calls.heal();
+        shop.pass(2 * MINUTE).await;
+        let state = shop.node(ORDERS).sends().state::<Transfer>("transfer").await;
+        assert_eq!(state, Ok(Some(SendState::SagaBegun)));
     });
 }

@@ -156,6 +156,47 @@ fn a_discard_that_arrives_twice_takes_one_dead_letter() {
 }
 
 #[test]
+fn letters_of_all_kinds_have_the_same_routes_and_hide_sends_from_viewers() {
+    run(1, async |host| {
+        let mut limits = catga::Limits::default();
+        limits.delivery_attempts = 1;
+        let builder = shop().service(|_| Printer).service(|_| Failing).limits(limits);
+        let site = Site::one(&host, builder, Routes::new("Shop")).await;
+        order(&site.nodes[0], "ann").await;
+        site.nodes[0].send(PlanFailing).await.expect("planned");
+        host.sleep(Duration::from_secs(5)).await;
+
+        let viewer = site[0].as_role(Role::Viewer).await;
+        let send = &viewer.json("/cluster/letters").await["items"][1];
+        assert!(send["source"] == "reminder.fail" && send["id"].is_null(), "{send}");
+        assert_eq!(viewer.json("/cluster/letters?limit=1").await["next"], json!(null));
+        assert_eq!(site[0].json("/cluster/letters?limit=1").await["next"], "send:r");
+        for query in ["from=send:r", "cause=address", "kind=saga"] {
+            assert_eq!(viewer.get(&format!("/cluster/letters?{query}")).await.status, 400);
+        }
+
+        let page = site[0].json("/cluster/letters?kind=subscriber,send").await;
+        for index in 0..2 {
+            let letter = &page["items"][index];
+            let path = format!("/cluster/letters/{}", letter["id"].as_str().expect("an id"));
+            let seen = format!("version={}", letter["version"]);
+            let by_query = format!("id={}", letter["id"].as_str().expect("an id"));
+            assert_eq!(&site[0].json(&format!("/cluster/letters/-?{by_query}")).await, letter);
+            let retry = format!("/cluster/letters/-/retry?{by_query}&{seen}");
+            assert_eq!(site[0].post(&retry).await.status, 202);
+            host.sleep(Duration::from_secs(5)).await;
+            assert_eq!(site[0].post(&format!("{path}/retry?{seen}")).await.status, 409);
+            assert_eq!(site[0].delete(&format!("{path}?{seen}")).await.status, 409);
+            assert_eq!(site[0].delete(&format!("{path}?{seen}&force")).await.status, 400);
+            let discard = format!("/cluster/letters/-?{by_query}");
+            assert_eq!(site[0].delete(&discard).await.status, 202);
+            host.sleep(Duration::from_secs(1)).await;
+            assert_eq!(site[0].delete(&path).await.status, 404);
+        }
+    });
+}
+
+#[test]
 fn the_version_of_a_dead_send_changes_neither_its_successor_nor_its_retry() {
     run(1, async |host| {
         let builder = Catga::builder().service(|_| Reminders).service(|_| Failing);

@@ -1,12 +1,15 @@
 //! The routes of the dashboard, on whole nodes.
 
+mod backlogs;
 mod causes;
 mod deliveries;
 mod designer;
+mod failures;
 mod findings;
 mod fixture;
 mod incidents;
 mod nodes;
+mod old_sagas;
 mod page;
 mod passes;
 mod paused_schedules;

@@ -224,6 +224,8 @@ fn each_operator_route_refuses_the_roles_below_its_own() {
         let changes: BTreeSet<_> =
             changes.map(|it| format!("{} {}", it.method, it.template)).collect();
         let expected = [
+            "DELETE /cluster/letters/{id}",
+            "POST /cluster/letters/{id}/retry",
             "DELETE /cluster/pauses/{kind}/{name}",
             "DELETE /cluster/sends/{name}",
             "DELETE /cluster/subscribers/{subscriber}/dead-letters/{event}",
@@ -334,6 +336,8 @@ fn no_response_to_a_viewer_contains_data() {
             "/cluster/sagas?group=cause",
             "/cluster/sends",
             "/cluster/leases",
+            "/cluster/letters",
+            "/cluster/letters/causes",
             "/cluster/subscribers/mail/dead-letters",
             "/cluster/subscribers",
             "/cluster/slow",

@@ -10,6 +10,7 @@ use catga::prelude::*;
 use catga::status::{SagaFilter, SagaScope, SearchText};
 use catga::{Personal, RootKeys};
 use catga_host::Host;
+use catga_monitor::{Scans, find_id};
 use catga_testkit::{VirtualHost, run};
 use serde_json::{Value, json};
 
@@ -157,11 +158,14 @@ fn a_value_or_a_caller_finds_troubled_then_open_then_the_newest_sagas() {
         let saga = site[0].json("/cluster/sagas/place/O-77?principal=ann@shop.test").await;
         let shown = text(&saga["steps"][0]["input"]["payment"]);
         let id = Uuid::try_parse(shown).expect("a UUID").to_string();
-        for pasted in [shown, &id.to_uppercase()] {
+        assert_eq!(shown, id);
+        for pasted in [shown, &id.to_uppercase(), &id.replace('-', "")] {
             let found = find(&site[0], pasted).await;
             assert_eq!(found["streams"][0]["stream"], format!("payment/{id}"));
             assert_eq!(keys(&found["sagas"]), "O-77");
         }
+        // The saga has only the key of the stream.
+        assert_eq!(keys(&find(&site[0], &format!("payment/{id}")).await["sagas"]), "O-77");
         assert_eq!(find(&site[0], &id[9..13]).await["events"], json!([]));
     });
 }
@@ -262,10 +266,37 @@ fn the_first_page_has_an_old_saga_by_its_key_or_by_its_stream() {
                 .await
                 .expect("placed");
         }
-        for id in ["450", payment] {
-            let found = find(&site[0], id).await;
-            assert!(found["next"].is_string() && keys(&found["sagas"]).ends_with(" 450"), "{id}");
+        let by_stream = find(&site[0], payment).await;
+        assert!(by_stream["next"].is_string() && keys(&by_stream["sagas"]).ends_with(" 450"));
+
+        let mut page = find(&site[0], "450").await;
+        assert_eq!(page["sagaItems"][0]["matched"], "key: 450");
+        // The key does not end the search. The later pages have all sagas with this value.
+        let mut later = Vec::new();
+        while let Some(from) = page["next"].as_str().map(encoded) {
+            page = site[0].json(&format!("/cluster/history/find?id=450&from={from}")).await;
+            later.extend(page["sagas"].as_array().expect("sagas").clone());
         }
+        // The saga with the key is on the first of them, and again where the scan reaches it.
+        assert_eq!(later.len(), 62);
+    });
+}
+
+#[test]
+fn a_saga_with_the_key_does_not_hide_an_open_saga_with_the_value() {
+    run(1, async |host| {
+        let site = start(&host, &[(1, "sleep"), (2, "450")]).await;
+        // These end the page before its scan reaches the open saga.
+        for order in 0..60 {
+            site.nodes[0]
+                .send(Place { order, cents: 450, then: String::new() })
+                .await
+                .expect("placed");
+        }
+        let node = site.nodes[0].clone();
+        let scan = move |budget| async move { find_id(&node, "450", Vec::new(), &budget).await };
+        let found = Scans::new(host.clone()).run(scan).await.expect("it runs").expect("it is read");
+        assert_eq!([&*found.sagas[0].key, &*found.sagas[1].key], ["450", "sleep"]);
     });
 }
 

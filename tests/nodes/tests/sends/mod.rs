@@ -1,8 +1,12 @@
 //! Commands that run later: the sends of a transaction, with their keys and limits, and schedules.
 
 mod delivery;
+mod failure_events;
 mod golden;
+mod golden_policies;
 mod keys;
 mod limits;
+mod policies;
 mod schedules;
+mod states;
 mod untold;

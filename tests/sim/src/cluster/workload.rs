@@ -6,6 +6,7 @@ mod bucket;
 mod contention;
 mod deployment;
 mod disturbance;
+mod exports;
 mod file_faults;
 mod inspection;
 mod listings;

@@ -176,6 +176,8 @@ fn token_of(what: &Happened) -> Option<u64> {
         | Happened::Printed
         | Happened::Moved(_)
         | Happened::Handled(_)
+        | Happened::Progressed(_)
+        | Happened::Reacted(_)
         | Happened::Read(_) => None,
     }
 }

@@ -36,10 +36,12 @@ pub enum Feature {
     Concurrency,
     /// The indexes of accounts, and lists by them.
     Indexes,
+    /// Policies for retries, reactions to last failures, and kept statuses of sends.
+    Retries,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::Accounts,
         Self::Guards,
         Self::Subscribers,
@@ -62,6 +64,7 @@ impl Feature {
         Self::Passes,
         Self::Concurrency,
         Self::Indexes,
+        Self::Retries,
     ];
 }
 

@@ -3,11 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use catga::failures::{DeliveryFailed, SendFailed};
 use catga::{Message, Offset, RecordedEvent};
 use catga_core::NewEvent;
 use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
+use super::exports::reactions::Reacted;
+use super::exports::{Order, Progress, Progressed};
 use super::leases::Printed;
 use super::meters::Reading;
 use super::names::Toggled;
@@ -34,6 +37,36 @@ pub(crate) enum Happened {
     Read(Reading),
     Moved(Move),
     Handled(Handled),
+    Progressed(Progressed),
+    Reacted(Reacted),
+}
+
+/// An event by which Catga reports a last failure.
+#[derive(Clone, Debug)]
+pub(crate) enum FailureEvent {
+    Delivery(DeliveryFailed),
+    Send(SendFailed),
+}
+
+impl FailureEvent {
+    /// Names the failed work.
+    pub(crate) fn id(&self) -> String {
+        match self {
+            Self::Delivery(failed) => failed.letter_id(),
+            Self::Send(failed) => failed.letter_id(),
+        }
+    }
+
+    fn decode(event: &NewEvent) -> Option<Self> {
+        fn payload<E: DeserializeOwned>(event: &NewEvent) -> E {
+            serde_json::from_slice(&event.payload).expect("a failure event is JSON")
+        }
+        match &*event.name {
+            DeliveryFailed::NAME => Some(Self::Delivery(payload(event))),
+            SendFailed::NAME => Some(Self::Send(payload(event))),
+            _ => None,
+        }
+    }
 }
 
 /// An event at its place.
@@ -52,9 +85,16 @@ impl Entry {
     }
 }
 
-/// The events of the workload, by the offset of their effect.
+/// The events of one effect.
+#[derive(Debug)]
+struct Effect {
+    entries: Vec<Entry>,
+    failures: Vec<FailureEvent>,
+}
+
+/// The events of the workload and the failure events, by the offset of their effect.
 #[derive(Debug, Default)]
-pub(crate) struct History(BTreeMap<Offset, Vec<Entry>>);
+pub(crate) struct History(BTreeMap<Offset, Effect>);
 
 impl History {
     /// Adds an effect, unless another node has counted it before.
@@ -62,7 +102,10 @@ impl History {
         let entry = |event: &NewEvent| {
             decode(event).map(|what| Entry { offset, event: event.clone(), what })
         };
-        self.0.entry(offset).or_insert_with(|| events.iter().filter_map(entry).collect());
+        self.0.entry(offset).or_insert_with(|| Effect {
+            entries: events.iter().filter_map(entry).collect(),
+            failures: events.iter().filter_map(FailureEvent::decode).collect(),
+        });
     }
 
     /// Removes the effects after `offset`, as a restore does.
@@ -75,7 +118,23 @@ impl History {
     }
 
     pub(crate) fn entries(&self) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.0.values().flatten()
+        self.0.values().flat_map(|effect| &effect.entries)
+    }
+
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (Offset, &FailureEvent)> {
+        self.0
+            .iter()
+            .flat_map(|(offset, effect)| effect.failures.iter().map(|failure| (*offset, failure)))
+    }
+
+    /// The orders of exports.
+    pub(crate) fn orders(&self) -> impl Iterator<Item = (Offset, Order)> {
+        self.entries().filter_map(|entry| match entry.what {
+            Happened::Progressed(Progressed { progress: Progress::Ordered(order), .. }) => {
+                Some((entry.offset, order))
+            }
+            _ => None,
+        })
     }
 
     pub(crate) fn events(&self) -> impl Iterator<Item = &Happened> {
@@ -115,6 +174,8 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Arrived::NAME, _) => Happened::Moved(payload::<Arrived>(event).moved),
         (Departed::NAME, _) => Happened::Moved(payload::<Departed>(event).moved),
         (Handled::NAME, _) => Happened::Handled(payload(event)),
+        (Progressed::NAME, _) => Happened::Progressed(payload(event)),
+        (Reacted::NAME, _) => Happened::Reacted(payload(event)),
         (first::Paid::NAME, first::Paid::VERSION) => {
             let first::Paid { wallet, token, amount } = payload(event);
             Happened::Paid { wallet, token, cents: amount * 100, is_upcast: true }

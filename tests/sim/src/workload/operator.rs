@@ -9,6 +9,8 @@ use catga::prelude::*;
 use catga::status::{Finding, SagaState};
 
 use super::coverage::Case;
+use super::exports::letters;
+use super::exports::reactions::{ANNOUNCE, COMPLAINTS};
 use super::world::World;
 
 /// Acts on the findings of `node`. A failed action is repeated at the next visit, since its finding stays.
@@ -23,6 +25,10 @@ pub(crate) async fn visit(node: Node, world: Arc<World>) {
 async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault> {
     let parameter = |name: &str| finding.parameters.get(name).map_or("", String::as_str);
     match finding.code {
+        "dead-letters" if [ANNOUNCE, COMPLAINTS].contains(&parameter("subscriber")) => {
+            letters::settle_events(node, world, parameter("subscriber")).await?
+        }
+        "sends-dead" => letters::settle_sends(node, world).await?,
         "dead-letters" => {
             world.count(Case::DeadLetter, retry(node, parameter("subscriber")).await?)
         }

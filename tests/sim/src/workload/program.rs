@@ -8,6 +8,7 @@ use catga::{Builder, Limits, RootKeys};
 
 use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::database::Database;
+use super::exports::{Exports, reactions};
 use super::features::Feature;
 use super::leases::{Printer, add_singletons};
 use super::lists::Lists;
@@ -69,6 +70,10 @@ pub(crate) fn add_to(
     if world.has(Feature::Concurrency) {
         let parcels = Parcels::new(world);
         builder = builder.service(|_| parcels);
+    }
+    if world.has(Feature::Retries) {
+        let exports = Exports { world: Arc::clone(world), release };
+        builder = reactions::add_to(builder.service(|_| exports), world, release);
     }
     if world.has(Feature::Leases) {
         let printer = Printer(Arc::clone(world));

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::coverage::Case;
 use super::database::CopiedTables;
+use super::exports::ExportNotes;
 use super::features::{Feature, Features};
 use super::history::History;
 use super::parcels::Move;
@@ -48,6 +49,7 @@ pub(crate) struct World {
     /// For each erased person, the end of the history when the first erasure was sent.
     pub(crate) erasures: Mutex<BTreeMap<u64, Offset>>,
     pub(crate) paused: Mutex<PausedMoves>,
+    pub(crate) exports: Mutex<ExportNotes>,
     pub(crate) copied_tables: CopiedTables,
     /// Whether the operator has retried a dead letter of a table.
     pub(crate) has_retried_rows: AtomicBool,
@@ -73,6 +75,7 @@ impl World {
             spans: Mutex::default(),
             erasures: Mutex::default(),
             paused: Mutex::default(),
+            exports: Mutex::default(),
             copied_tables: CopiedTables::default(),
             has_retried_rows: AtomicBool::new(false),
             is_picky: AtomicBool::new(host.random().is_multiple_of(2)),

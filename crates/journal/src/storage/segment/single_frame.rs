@@ -9,7 +9,7 @@ use super::head::HEAD_BYTES;
 use super::{AtPath, FileKind, FrameKind, Head, SYNC_BYTES, SegmentError, SegmentReader};
 use crate::failpoints::Failpoint;
 
-const UNFINISHED: &str = "new";
+pub(crate) const UNFINISHED: &str = "new";
 
 /// Atomically replaces a small file by one with a single frame. The file and its name are durable
 /// on return.

@@ -29,10 +29,11 @@ fn hash(id: MessageId) -> u64 {
 impl Block for Causes {
     /// The hashes of the ids, and of the causes.
     type Open = (Vec<u64>, Vec<u64>);
+    type Reader = ();
 
     const EXTENSION: &'static str = ".causes";
 
-    fn add((ids, causes): &mut Self::Open, effect: &Effect) {
+    fn add((ids, causes): &mut Self::Open, effect: &Effect, (): ()) {
         ids.push(hash(effect.id));
         causes.extend(effect.metadata.causation.map(hash));
     }
@@ -88,7 +89,7 @@ mod tests {
             effect.metadata.causation = (sequence > 1).then(|| id(sequence - 1));
             effect.metadata.principal = Some("ann@example.com".into());
             effect.events.push(crate::conformance::effects::event("order/17", sequence));
-            builder.push(&effect);
+            builder.push(&effect, ());
         }
         assert_eq!(builder.finish().encode(), include_bytes!("causes.golden"));
     }

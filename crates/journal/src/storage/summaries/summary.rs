@@ -26,10 +26,18 @@ pub(crate) trait Block: Sized {
     /// What is collected until the block ends.
     type Open: Debug + Default;
 
+    /// What the kind needs to read an effect.
+    type Reader: Copy;
+
     /// The kinds share a directory, in which a build ignores the files with other extensions.
     const EXTENSION: &'static str;
 
-    fn add(open: &mut Self::Open, effect: &Effect);
+    fn add(open: &mut Self::Open, effect: &Effect, reader: Self::Reader);
+
+    /// True if the block must end before it has the usual number of events.
+    fn is_full(_open: &Self::Open) -> bool {
+        false
+    }
 
     fn end(open: Self::Open) -> Self;
 
@@ -58,6 +66,18 @@ impl<B: Block> Summary<B> {
     /// The offset before the block number `index`.
     pub(super) fn before(&self, index: usize) -> u64 {
         index.checked_sub(1).map_or(self.first - 1, |former| self.blocks[former].0)
+    }
+
+    /// Skips the blocks that cannot match, back from the one with the effect before `before`.
+    pub(super) fn skip_blocks_before(
+        &self,
+        before: Offset,
+        may_match: impl Fn(&B) -> bool,
+    ) -> Offset {
+        let earlier =
+            (0..self.blocks.len()).rev().filter(|index| self.before(*index) + 1 < before.0);
+        let skipped = earlier.take_while(|index| !may_match(&self.blocks[*index].1));
+        skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -107,16 +127,21 @@ impl<B: Block> SummaryBuilder<B> {
         Offset(self.next - 1)
     }
 
+    /// The blocks that have ended. There may be none.
+    pub(crate) fn ended_blocks(&self) -> &Summary<B> {
+        &self.summary
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.summary.blocks.len() >= BLOCKS
     }
 
     /// Adds the next effect.
-    pub(crate) fn push(&mut self, effect: &Effect) {
-        B::add(&mut self.open, effect);
+    pub(crate) fn push(&mut self, effect: &Effect, reader: B::Reader) {
+        B::add(&mut self.open, effect, reader);
         self.events += effect.events.len().max(1);
         self.next += 1;
-        if self.events >= BLOCK_EVENTS {
+        if self.events >= BLOCK_EVENTS || B::is_full(&self.open) {
             self.end_block();
         }
     }

@@ -43,10 +43,11 @@ impl Terms {
 impl Block for Terms {
     /// The latest time, and the hashes of the terms.
     type Open = (u64, Vec<u64>);
+    type Reader = ();
 
     const EXTENSION: &'static str = ".summary2";
 
-    fn add((latest_ms, terms): &mut Self::Open, effect: &Effect) {
+    fn add((latest_ms, terms): &mut Self::Open, effect: &Effect, (): ()) {
         for event in &effect.events {
             *latest_ms = effect.at.as_millis().max(*latest_ms);
             terms.push(Term::Name.hash(&event.name));
@@ -80,10 +81,7 @@ impl Summary<Terms> {
 
     /// Skips the blocks without a match, back from the one with the effect before `before`.
     pub(super) fn skip_before(&self, before: Offset, search: &Search) -> Offset {
-        let earlier =
-            (0..self.blocks.len()).rev().filter(|index| self.before(*index) + 1 < before.0);
-        let skipped = earlier.take_while(|index| !self.blocks[*index].1.may_match(search));
-        skipped.last().map_or(before, |index| Offset(self.before(index) + 1))
+        self.skip_blocks_before(before, |terms| terms.may_match(search))
     }
 }
 

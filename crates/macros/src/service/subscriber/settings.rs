@@ -2,7 +2,7 @@
 
 use proc_macro2::TokenStream;
 use syn::spanned::Spanned;
-use syn::{Attribute, LitInt, LitStr, Meta};
+use syn::{Attribute, Expr, LitInt, LitStr, Meta};
 
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, seconds, stored_name, value};
@@ -36,6 +36,7 @@ pub(super) struct SubscriberSettings {
     pub(super) from: Option<StartFrom>,
     pub(super) imported_events: bool,
     pub(super) on_failure: Option<OnFailure>,
+    pub(super) retry: Option<Expr>,
     pub(super) attempt_timeout: Option<u64>,
     pub(super) concurrency: Option<usize>,
     pub(super) past_name: Option<LitStr>,
@@ -52,6 +53,7 @@ impl SubscriberSettings {
             "each",
             "from",
             "on_failure",
+            "retry",
             "attempt_timeout",
             "concurrency",
             "past_name",
@@ -78,6 +80,10 @@ impl SubscriberSettings {
                     let text = value(option, input, "on_failure = \"park\"")?;
                     settings.on_failure = Some(on_failure(&text)?);
                     policy = Some(text);
+                }
+                "retry" => {
+                    let like = "retry = Retry::fixed(3, Duration::from_secs(2))";
+                    settings.retry = Some(value(option, input, like)?);
                 }
                 "attempt_timeout" => match seconds(option, input)? {
                     0 => {
@@ -139,6 +145,11 @@ impl SubscriberSettings {
                 "`attempt_timeout` is for subscribers of recorded events, which say `each`; an \
                  ephemeral event is delivered within the call that publishes it",
             );
+        }
+        if options.has("retry") && !options.has("each") {
+            let message = "`retry` is for subscribers of recorded events, which say `each`; an \
+                           ephemeral event is delivered once";
+            errors.at(attribute.path().span(), message);
         }
         if options.has("concurrency") && self.each != Some(Each::Cluster) {
             let message = "only an `each = \"cluster\"` subscriber has a `concurrency`";

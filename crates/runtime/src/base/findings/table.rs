@@ -87,7 +87,7 @@ findings! {
         /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
         /// "node"` to its disk.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Cause, "{node} cannot write the cursor of {subscriber}";
-        /// The subscriber has [dead letters](../guide/projections-and-subscribers.md#dead-letters).
+        /// The subscriber has [dead letters](dead-letters.md).
         DeadLetters = "dead-letters" (pub subscriber), Cause, "The subscriber {subscriber} has dead letters";
         /// An [event keeps failing](../guide/projections-and-subscribers.md#events-that-fail).
         DeliveryFailing = "delivery-failing" (pub subscriber), Cause, "Deliveries to {subscriber} keep failing";

@@ -8,14 +8,22 @@
 
 use std::cell::Cell;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
+
+use crate::base::context::NodeContext;
+
+/// The flag that a profile may be running. No timer ends a profile: the first call after the end clears this flag.
+const PROFILING: u8 = 1;
+
+/// The flag that the node lists its slow and failed commands.
+const LISTING: u8 = 2;
 
 thread_local! {
     /// How long nested timed code has run within the current poll on this thread. If handler A calls handler B, then
@@ -63,9 +71,11 @@ pub struct NodeProfile {
 /// The profiler of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Profiler {
-    /// Lets a call skip the lock when no profile is running. No timer ends a profile: the first call after the end
-    /// clears this flag.
-    is_on: AtomicBool,
+    /// [`PROFILING`] and [`LISTING`]. They share a byte, so that a command without a `Tx` checks both with one read.
+    flags: AtomicU8,
+    /// The node that lists the slow commands. A handler without a `Tx` is registered before its node exists, and
+    /// reaches the node only through the profiler.
+    listing_node: OnceLock<Weak<NodeContext>>,
     /// The running profile, or the last one.
     last: Mutex<Option<Recording>>,
 }
@@ -122,7 +132,7 @@ impl Profiler {
         let host = Arc::clone(host);
         let until = began + length;
         *last = Some(Recording { id, host, began, until, frames: VecMap::new() });
-        self.is_on.store(true, Ordering::Relaxed);
+        self.flags.fetch_or(PROFILING, Ordering::Relaxed);
         true
     }
 
@@ -145,7 +155,24 @@ impl Profiler {
     /// True if a profile may be running. It stays true after the end of a profile, until the next timed call.
     #[inline]
     pub(crate) fn is_on(&self) -> bool {
-        self.is_on.load(Ordering::Relaxed)
+        self.flags.load(Ordering::Relaxed) & PROFILING != 0
+    }
+
+    /// Makes the commands without a `Tx` report to `node` when they are slow or fail.
+    pub(crate) fn list_commands_on(&self, node: &Arc<NodeContext>) {
+        self.listing_node.get_or_init(|| Arc::downgrade(node));
+        self.flags.fetch_or(LISTING, Ordering::Relaxed);
+    }
+
+    /// True if a profile may be running, or the node lists its slow commands.
+    #[inline]
+    pub(crate) fn times_commands(&self) -> bool {
+        self.flags.load(Ordering::Relaxed) != 0
+    }
+
+    /// The node that lists the slow commands, if it does.
+    pub(crate) fn listing_node(&self) -> Option<Arc<NodeContext>> {
+        self.listing_node.get()?.upgrade()
     }
 
     /// Times the polls of `future`, if a profile is running now.
@@ -167,7 +194,7 @@ impl Profiler {
         let mut last = self.last.lock();
         let Recording { host, until, frames, .. } = last.as_mut()?;
         if host.now() >= *until {
-            self.is_on.store(false, Ordering::Relaxed);
+            self.flags.fetch_and(!PROFILING, Ordering::Relaxed);
             return None;
         }
 

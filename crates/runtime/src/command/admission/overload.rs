@@ -89,7 +89,7 @@ impl Admission {
         let message = format!(
             "`{name}` is rejected while table `{table}` is too far behind (`limits.table_lag`); try again later"
         );
-        Fault::new(FaultCode::Overloaded, message).with_retry_after(self.node.limits.queue_wait)
+        Fault::no_room(message).with_retry_after(self.node.limits.queue_wait)
     }
 
     fn reject_for_backlog(&self, name: &str, overload: Overload) -> Fault {
@@ -109,7 +109,7 @@ impl Admission {
         let message = format!(
             "`{name}` would wait too long behind {commands} commands, which need {wait_ms} ms; try again later"
         );
-        Fault::new(FaultCode::Overloaded, message).with_retry_after(wait)
+        Fault::no_room(message).with_retry_after(wait)
     }
 
     /// The term of the current leader, or `None` while this node knows no leader.

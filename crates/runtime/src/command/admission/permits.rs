@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::Fault;
 use catga_host::timeout;
 use tokio::sync::SemaphorePermit;
 
@@ -51,7 +51,7 @@ impl Admission {
                      (`limits.in_flight`); try again later",
                     self.node.limits.in_flight
                 );
-                Err(Fault::new(FaultCode::Overloaded, message).with_retry_after(wait))
+                Err(Fault::no_room(message).with_retry_after(wait))
             }
         }
     }

@@ -25,6 +25,7 @@ use super::chain::Chain;
 use super::got_events::GotEvents;
 use super::passed_cause::PassedCause;
 use super::remote_cause::RemoteCause;
+use crate::base::failure_events::is_failure_event;
 
 /// A cause passes on at most this many links. The limit is needed because each saga stores the links of its cause.
 ///
@@ -71,6 +72,10 @@ pub(crate) struct Cause {
     /// timestamps, since two journals share no offsets. A new round clears it.
     #[prost(message, optional, boxed, tag = "10")]
     pub(crate) remote: Option<Box<RemoteCause>>,
+    /// True if the chain has passed through one of the [failure events](crate::base::failure_events). Its later
+    /// failures then record no such event.
+    #[prost(bool, tag = "11")]
+    pub(crate) follows_failure: bool,
 }
 
 /// The parts of a delivered event that [`Cause::of_delivery`] needs.
@@ -107,7 +112,10 @@ impl Cause {
         event: &DeliveredEvent,
     ) -> Result<Self, Fault> {
         let mut passed = PassedCause::read(journal, event.offset).await?;
+        let mut follows_failure = is_failure_event(&event.name);
         if let PassedCause::Chain(cause) = &mut passed {
+            follows_failure |= cause.follows_failure;
+            cause.follows_failure = follows_failure;
             if let Some(remote) = &mut cause.remote {
                 remote.enter(event.at_ms);
             }
@@ -132,7 +140,8 @@ impl Cause {
         // The event begins a new chain.
         let offset = Some(event.offset.0);
         let stream = event.stream.to_string();
-        let mut cause = Self { offset, stream, version: event.version, ..Self::default() };
+        let mut cause =
+            Self { offset, stream, version: event.version, follows_failure, ..Self::default() };
         if let PassedCause::Unknown = passed {
             cause.remote =
                 Box::pin(RemoteCause::of_copy(journal, event.offset)).await?.map(Box::new);

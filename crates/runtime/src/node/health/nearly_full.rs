@@ -37,16 +37,52 @@ fn dead_letters_warning(node: &Node) -> Option<String> {
 
     // Only the node that runs a subscriber knows its current counts.
     let owned = node.subscribers().into_iter().filter(|status| status.is_owner);
-    let of_subscribers = owned.map(|status| (status.name, status.dead_letters + status.deferred));
-    let of_tables = node.0.tables.dead_letters();
-    let (name, count) = of_subscribers.chain(of_tables).max_by_key(|&(_, count)| count)?;
+    let of_subscribers = owned.map(|status| FailedEvents {
+        source: status.name,
+        dead: status.dead_letters,
+        deferred: status.deferred,
+    });
+    let of_tables = node.0.tables.dead_letters().map(|(source, dead)| FailedEvents {
+        source,
+        dead,
+        deferred: 0,
+    });
+    let fullest = of_subscribers.chain(of_tables).max_by_key(FailedEvents::count)?;
+    is_nearly_full(fullest.count(), most).then(|| fullest.warning(most))
+}
 
-    is_nearly_full(count, most).then(|| {
-        format!(
-            "`{name}` holds {count} of {most} failed events (`limits.dead_letters`); at the limit it stops for all \
-             callers: retry or discard them with `letters {name}`"
-        )
-    })
+/// The events of a subscriber or a table that count against `limits.dead_letters`.
+struct FailedEvents {
+    source: &'static str,
+    dead: usize,
+    /// The events that are still retried. `letters` neither lists nor changes them.
+    deferred: usize,
+}
+
+impl FailedEvents {
+    fn count(&self) -> usize {
+        self.dead + self.deferred
+    }
+
+    fn warning(&self, most: usize) -> String {
+        let Self { source, dead, deferred } = *self;
+        let mut warning = format!(
+            "`{source}` holds {} of {most} failed events (`limits.dead_letters`); at the limit it stops for all callers",
+            self.count()
+        );
+        if dead > 0 {
+            warning += &format!(
+                ". Dead letters: {dead}; see `letters list --source {source}`, and retry or discard them"
+            );
+        }
+        if deferred > 0 {
+            warning += &format!(
+                ". Events that are still retried: {deferred}; correct their cause, and `subscribers run {source}` \
+                 retries them at once"
+            );
+        }
+        warning
+    }
 }
 
 fn is_nearly_full(count: usize, most: usize) -> bool {

@@ -132,7 +132,7 @@ impl Attempts {
                 Some(command) => match scheduler.catalog.handler(&command.name) {
                     Some(Handler::Plain(handle)) => Some(handle(
                         command.payload,
-                        run.context.clone(),
+                        run.context_of_attempt(step),
                         journal.applied().get(),
                         CurrentJob::of_handler(journal, run.saga.cause_of_step(step)),
                     )),
@@ -146,8 +146,12 @@ impl Attempts {
                     let function = function.as_deref_mut().expect("a call has a function");
                     run.saga.set_cause_of_calls(journal, function);
                     views = lagging_views(scheduler, &run.saga);
+                    let request_id = function.open[&step].id;
+                    let failed_attempts = run.saga.failures.attempts(step);
+                    if failed_attempts > 0 {
+                        function.driver.set_failed_attempts(request_id, failed_attempts);
+                    }
                     if views.is_none() {
-                        let request_id = function.open[&step].id;
                         function.driver.start_call(request_id);
                     }
                     None

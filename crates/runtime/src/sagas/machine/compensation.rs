@@ -85,6 +85,7 @@ impl Run {
     /// undoes the charge. It is an ordinary send, so the saga does not wait for it.
     pub(super) fn repeat_compensation_later(&mut self, step: u32) {
         let sends = &self.sagas.sends;
+        let saga = self.saga.id.job();
         let history = &self.saga.history;
         let origin = self.saga.origin(step, history.step(step).identity);
         let step = history.step(step);
@@ -94,7 +95,7 @@ impl Run {
             && let Some(command) = step.plan.compensation.clone()
         {
             let context = history.began.context.clone();
-            sends.send(&origin, command, context, self.now.ready(), &mut self.saga.pending);
+            sends.send(saga, &origin, command, context, self.now.ready(), &mut self.saga.pending);
         }
 
         let remote = step.remote.as_deref();
@@ -117,7 +118,7 @@ impl Run {
         if takes_no_tx {
             let context = history.began.context.clone();
             let due = self.now.after(REPEAT_AFTER);
-            sends.send(&origin, command.clone(), context, due, &mut self.saga.pending);
+            sends.send(saga, &origin, command.clone(), context, due, &mut self.saga.pending);
         }
     }
 }

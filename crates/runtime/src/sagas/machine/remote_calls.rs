@@ -237,7 +237,7 @@ fn new_attempt(
         job,
         origin,
         command,
-        context: run.context.clone(),
+        context: run.context_of_attempt(step),
         is_withdrawal,
         waits_for_saga: true,
         saga_key: None,

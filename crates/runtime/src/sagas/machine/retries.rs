@@ -29,7 +29,6 @@ use super::remote_calls::Purpose;
 use super::run::Run;
 use super::{Machine, retry_policy, streaks};
 use crate::base::job_error::{JobError, JobErrorKind};
-use crate::base::retry_hints::Reason;
 use crate::base::stored_texts::QUOTE;
 use crate::calls::pause_before_timeout;
 use crate::sagas::records::record::Blocker;
@@ -49,13 +48,6 @@ impl Machine {
         // normally begins with its first attempt, but an attempt at a command with a `Tx` does not start it.
         run.dequeue(step, function);
 
-        // Do not apply the retry policy if the attempt was only held back by a guard's rate or concurrency limit.
-        if let JobErrorKind::Postponed(wait) = error.kind
-            && error.hints().reason == Some(Reason::Queued)
-        {
-            run.postpone(step, error, wait);
-            return Ok(());
-        }
         if retry_policy::apply(run, function, step, error) {
             return Ok(());
         }

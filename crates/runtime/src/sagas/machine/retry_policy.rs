@@ -11,29 +11,19 @@ use std::time::Duration;
 
 use catga_core::saga::StepResult;
 use catga_core::{Due, Fault, FaultCode, Retry};
-use catga_host::Backoff;
 
 use super::run::Run;
 use super::streaks;
-use crate::base::job_error::{JobError, JobErrorKind};
-use crate::base::retry_hints::Reason;
+use crate::base::job_error::JobError;
 use crate::sagas::records::event::{Plan, SagaChange};
 use crate::sagas::replay::function::Function;
 use crate::scheduler::downtime::record_clocks;
+use crate::scheduler::failures::UnderPolicy;
 use crate::scheduler::time::Now;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::retry_policy";
 
-/// The shortest delay between two attempts. A delay of zero would never grow, and each failure costs an effect.
-const DELAY_MIN: Duration = Duration::from_millis(1);
-
-/// The shortest time between two attempts during an outage of Catga itself.
-const OUTAGE_WAIT: Duration = Duration::from_secs(5);
-
 /// Records a failed attempt at `step` by the step's policy. Returns false, and records nothing, if no policy applies.
-///
-/// An attempt counts towards the policy's limit even if it was only postponed because the called system is down.
-/// Otherwise the step would never give up. It does not count if Catga itself is unavailable.
 #[cold]
 pub(super) fn apply(
     run: &mut Run,
@@ -42,19 +32,10 @@ pub(super) fn apply(
     error: &JobError,
 ) -> bool {
     let Some(policy) = policy_of(run, function, step) else { return false };
-    let wait_min = match (error.kind, error.hints().reason) {
-        (JobErrorKind::Transient, _) => Duration::ZERO,
-        // Nothing has failed: the step only waits for a slow handler of another application.
-        (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork)) => return false,
-        (JobErrorKind::Postponed(wait), _) => wait,
-        (JobErrorKind::Permanent, _) => return false,
-    };
-
-    let is_outage_of_catga = error.hints().is_node_outage();
-    if is_outage_of_catga {
-        run.postpone(step, error, wait_min.max(OUTAGE_WAIT));
-    } else {
-        count_attempt(run, step, policy, error, wait_min);
+    match UnderPolicy::of(error) {
+        Some(UnderPolicy::Counts { wait_min }) => count_attempt(run, step, policy, error, wait_min),
+        Some(UnderPolicy::Waits(wait)) => run.postpone(step, error, wait),
+        None => return false,
     }
     true
 }
@@ -71,15 +52,13 @@ fn policy_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry>
 /// Counts a failed attempt. Schedules the next one after at least `wait_min`, or gives the step up if it was the last.
 fn count_attempt(run: &mut Run, step: u32, policy: Retry, error: &JobError, wait_min: Duration) {
     let commands = &run.scheduler.commands;
-    let earlier_attempts = run.saga.failures.attempts(step);
-    let attempts = earlier_attempts.saturating_add(1);
+    let attempts = run.saga.failures.attempts(step).saturating_add(1);
     let now = Now::of(commands);
 
     // There is no delay after the last attempt.
-    let delay = policy.delays_after(attempts).map(|(first, longest)| {
-        let backoff = Backoff::new(first.max(DELAY_MIN), longest.max(DELAY_MIN));
-        backoff.delay(earlier_attempts, commands.node.host.random()).max(wait_min)
-    });
+    let delay = policy
+        .allows_more_than(attempts)
+        .then(|| policy.delay_after(attempts, commands.node.host.random()).max(wait_min));
     run.saga.failures.change(step, |failures| {
         // After the last attempt, set a wait anyway, so that no further attempt begins before the step times out.
         let wait = delay.unwrap_or(commands.node.limits.attempt_timeout);
@@ -117,7 +96,7 @@ fn count_attempt(run: &mut Run, step: u32, policy: Retry, error: &JobError, wait
 /// Says why `step` is given up, in words that follow the step's name in a message.
 pub(super) fn why_given_up(run: &Run, function: Option<&Function>, step: u32) -> &'static str {
     let has_used_all_attempts = policy_of(run, function, step)
-        .is_some_and(|policy| policy.delays_after(run.saga.failures.attempts(step)).is_none());
+        .is_some_and(|policy| !policy.allows_more_than(run.saga.failures.attempts(step)));
     if has_used_all_attempts {
         "had no result after its last attempt"
     } else {

@@ -47,6 +47,13 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// The context of the next attempt at `step`, or at its compensation.
+    pub(super) fn context_of_attempt(&self, step: u32) -> Context {
+        let mut context = self.context.clone();
+        context.failed_attempts = self.saga.failures.attempts(step);
+        context
+    }
+
     pub(super) fn step(&self, number: u32) -> &RecordedStep {
         self.saga.history.step(number)
     }

@@ -13,6 +13,9 @@ use crate::sagas::records::event::{
 use crate::sagas::{SagaRecord, SagaState, SagasSeen};
 use crate::{SearchText, payload_json};
 
+/// The names of the events in which [`SagaFilter::text`] is searched.
+pub(super) const EVENTS_WITH_TEXT: &[&str] = &[BEGAN, PLANNED, COMPLETED, ANSWERED, ENDED];
+
 /// Selects the sagas for [`Sagas::find`](crate::sagas::Sagas::find) and [`Sagas::groups`](crate::sagas::Sagas::groups).
 ///
 /// A saga must meet all conditions that are set. The default selects all sagas that have not ended.
@@ -90,7 +93,7 @@ impl SagaFilter {
     /// Each list includes `ANSWERED` or `ENDED`, since retention leaves only those events of an old saga.
     pub(super) fn event_names(&self) -> &'static [&'static str] {
         if self.text.is_some() {
-            &[BEGAN, PLANNED, COMPLETED, ANSWERED, ENDED]
+            EVENTS_WITH_TEXT
         } else if self.outcome.is_some() {
             &[ANSWERED]
         } else if self.state.is_some() {
@@ -130,6 +133,7 @@ impl SagaFilter {
             return None;
         }
 
+        // The summaries must have the words of all that is searched here: see `words.rs`.
         let Some(text) = &self.text else { return Some(String::new()) };
         let in_origin = || text.match_in_origin(&event.meta);
         let in_input = |json| text.match_in_json("input", &json);

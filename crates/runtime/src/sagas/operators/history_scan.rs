@@ -5,12 +5,20 @@
 //! the scan continues.
 //!
 //! Several events of one saga may match. The saga is listed only at the earliest, so that it appears on only one page.
+//!
+//! The scan skips what cannot match: by the [streams of the wanted keys](super::key_lookup), or else by the journal's
+//! summaries of names and [words](super::words).
+//!
+//! Many keys may begin with the wanted one: among a million numbers, 11,111 begin with `17`. The first page then has
+//! only the sagas with exactly that key, and the later pages have the others.
 
 use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
 use catga_journal::{Filter, Search};
 
+use super::key_lookup::KeyedStreams;
 use super::search::IsSpent;
 use super::status::{code_of, outcome_of};
+use crate::SearchText;
 use crate::base::context::last_event;
 use crate::base::race::yield_now;
 use crate::command::sends::ids::SagaParts;
@@ -27,49 +35,89 @@ const EVENTS_PER_READ: usize = 256;
 /// sorted by time.
 const SKEW_MS: u64 = 600_000;
 
-/// A callback for each event of a scan. It returns true if the caller adds the event to its own results, which reduces
-/// the page's limit by one.
-type Visit<'a> = &'a mut (dyn FnMut(&RecordedEvent) -> bool + Send);
+/// Begins the `next` of a search whose first page had the sagas with the whole key. An earlier release reads `0123` as
+/// the offset 123, and so lists those sagas again.
+const AFTER_WHOLE_KEY: &str = "0";
+
+/// Which part of the history a page reads.
+struct Scan {
+    /// The page reads back from the effect before this offset.
+    start: Offset,
+    /// Some if the page reads only these streams.
+    keyed: Option<KeyedStreams>,
+    /// True if the first page had the sagas with the whole key.
+    is_after_whole_key: bool,
+}
 
 impl Sagas<'_> {
     /// As [`find`](Self::find), for a `filter` that includes ended sagas.
-    ///
-    /// With `visit`, the scan reads all events and not only those of sagas. So the caller can search other streams in
-    /// the same pass.
-    #[doc(hidden)]
-    pub async fn find_in_history(
+    pub(super) async fn find_in_history(
         self,
         filter: &SagaFilter,
         from: &str,
-        mut limit: usize,
+        limit: usize,
         is_spent: IsSpent<'_>,
-        mut visit: Option<Visit<'_>>,
     ) -> Result<FoundSagas, Fault> {
         let journal = self.0.scheduler.journal();
-        let names = filter.event_names();
         let start = match from {
             "" => journal.applied().get().next(),
             from => Offset(from.parse().map_err(|_| {
                 Fault::invalid(format!("`{from}` is not the `next` of a page of this search"))
             })?),
         };
+        let keyed = KeyedStreams::of_beginning(journal, filter)?;
 
-        // `search` lets the journal skip whole ranges that have no event with these names. `events` filters what
-        // remains.
-        let mut search = Search::default();
-        let mut events = Filter::All;
-        if visit.is_none() {
-            search.names = names.iter().map(|name| (*name).into()).collect();
-            events = Filter::Names(names);
+        if from.is_empty()
+            && keyed.is_none()
+            && let Some(whole) = KeyedStreams::of_whole_key(journal, filter)?
+        {
+            // The later pages leave out these sagas, so this page must have all of them, whatever the time.
+            let scan = Scan { start, keyed: Some(whole), is_after_whole_key: false };
+            let page = self.scan_history(filter, scan, limit + 1, &|| false).await?;
+            if (1..=limit).contains(&page.items.len()) {
+                let next = Some(format!("{AFTER_WHOLE_KEY}{}", start.0));
+                return Ok(FoundSagas { next, ..page });
+            }
         }
+        let scan = Scan { start, keyed, is_after_whole_key: from.starts_with(AFTER_WHOLE_KEY) };
+        self.scan_history(filter, scan, limit, is_spent).await
+    }
+
+    async fn scan_history(
+        self,
+        filter: &SagaFilter,
+        Scan { start, mut keyed, is_after_whole_key }: Scan,
+        limit: usize,
+        is_spent: IsSpent<'_>,
+    ) -> Result<FoundSagas, Fault> {
+        let journal = self.0.scheduler.journal();
+        let names = filter.event_names();
+
+        // `search` lets the journal skip whole ranges that lack these names or words.
+        let mut search = Search::default();
+        search.names = names.iter().map(|name| (*name).into()).collect();
+        search.words = filter.text.as_ref().map(SearchText::word_lists).unwrap_or_default();
 
         // Never stop while still at `start`, even if the time is spent, so that each page makes progress.
         let must_stop = |before, is_full| before < start && (is_full || is_spent());
         let mut found = FoundSagas::default();
         let mut before = start;
         'reads: while before.0 > 1 && !must_stop(before, found.items.len() >= limit) {
-            let read_before = journal.skip_before(before, &search);
-            let page = journal.page_before(read_before, &events, EVENTS_PER_READ).await?;
+            let skipped = match &mut keyed {
+                Some(keyed) => keyed.skip_before(journal, before).await?,
+                None => journal.skip_before(before, &search),
+            };
+            if skipped < before {
+                before = skipped;
+                yield_now().await;
+                continue;
+            }
+            let page = if keyed.is_some() {
+                // Read only the next effect. A filter of names would make the read go on to other sagas.
+                journal.page_before(before, &Filter::All, 1).await?
+            } else {
+                journal.page_before(before, &Filter::Names(names), EVENTS_PER_READ).await?
+            };
             for event @ RecordedEvent { name, meta, .. } in &page.events {
                 // `next` is an offset, so the scan can stop only between two effects.
                 let is_next_effect = meta.position.offset < before;
@@ -85,19 +133,19 @@ impl Sagas<'_> {
 
                 if let Some(matched) = filter.match_in(event, &self.0.scheduler.catalog)
                     && let Some(saga) = self.saga_found_by(filter, event).await?
+                    && !(is_after_whole_key && saga.summary.key == filter.key)
                 {
                     let matched = filter.text.is_some().then_some(matched);
                     found.items.push(FoundSaga { matched, ..saga });
                 }
-                if let Some(visit) = &mut visit
-                    && visit(event)
-                {
-                    limit = limit.saturating_sub(1);
-                }
 
                 // Count each saga once. If the scan reads several kinds of event, count only the saga's very first
                 // event.
-                if names.len() == 1 || (&**name == BEGAN && meta.version == 1) {
+                let counts = match names {
+                    [only] => *only == &**name,
+                    _ => &**name == BEGAN && meta.version == 1,
+                };
+                if counts {
                     found.examined += 1;
                 }
                 before = meta.position.offset;
@@ -107,7 +155,8 @@ impl Sagas<'_> {
             yield_now().await;
         }
 
-        let next = (before.0 > 1).then(|| before.0.to_string());
+        let mark = if is_after_whole_key { AFTER_WHOLE_KEY } else { "" };
+        let next = (before.0 > 1).then(|| format!("{mark}{}", before.0));
         let complete = next.is_none() || found.items.len() >= limit;
         Ok(FoundSagas { complete, next, ..found })
     }
@@ -118,7 +167,6 @@ impl Sagas<'_> {
         filter: &SagaFilter,
         event: &RecordedEvent,
     ) -> Result<Option<FoundSaga>, Fault> {
-        let journal = self.0.scheduler.journal();
         let catalog = &self.0.scheduler.catalog;
         let stream = &event.meta.stream;
         let Some(id) = stream.as_str().strip_prefix(PREFIX).map(SagaId::of_job) else {
@@ -142,12 +190,26 @@ impl Sagas<'_> {
             return Ok(None);
         }
 
+        self.item_of(filter, &id).await
+    }
+
+    /// Builds the page entry for an open or ended saga, if it has the state, the start and the outcome that `filter`
+    /// wants. The caller sets `matched`.
+    pub(super) async fn item_of(
+        self,
+        filter: &SagaFilter,
+        id: &SagaId,
+    ) -> Result<Option<FoundSaga>, Fault> {
+        let journal = self.0.scheduler.journal();
+        let catalog = &self.0.scheduler.catalog;
+        let stream = id.stream();
+
         // A saga that has a record is still open.
         if let Some((_, record)) = read::<SagaRecord>(journal, stream).await? {
             if !filter.wants_record(&record) {
                 return Ok(None);
             }
-            return self.item_of_open(&id, &record).await.map(Some);
+            return self.item_of_open(id, &record).await.map(Some);
         }
 
         let last = last_event(journal, stream).await?;
@@ -159,7 +221,7 @@ impl Sagas<'_> {
         // An ended saga has no record, so build a placeholder record for the summary.
         let record = SagaRecord { version: end.meta.version, began_ms, ..SagaRecord::default() };
         let is_held = false;
-        let summary = SagaSummary::of(&id, &record, is_held, &self.0.scheduler.node.error_texts);
+        let summary = SagaSummary::of(id, &record, is_held, &self.0.scheduler.node.error_texts);
 
         // This search is short, since only compensations are between the answer and the end.
         let answered = self.last_before(&end, &|event| Ok(&*event.name == ANSWERED)).await?;
@@ -174,11 +236,13 @@ impl Sagas<'_> {
             return Ok(None);
         }
 
+        let answer_code =
+            answer.and_then(|answer| code_of(catalog, Some(&summary.command), &answer));
         Ok(Some(FoundSaga {
             summary: SagaSummary { state: SagaState::Ended, actions: Vec::new(), ..summary },
             ended: Some(Timestamp::from_millis(ended_ms)),
             outcome,
-            answer_code: answer.and_then(|answer| code_of(catalog, Some(&command), &answer)),
+            answer_code,
             awaits: Vec::new(),
             matched: None,
         }))

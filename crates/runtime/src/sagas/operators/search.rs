@@ -19,7 +19,8 @@ pub(super) const ITEMS_MAX: usize = 1000;
 /// its time finding matches, and then return none of them.
 const ITEMS_MIN: usize = 100;
 
-/// A page of sagas. It is sorted by name, or newest first if the filter includes ended sagas.
+/// A page of sagas. It is sorted by name, or newest first if the filter includes ended sagas. If more than 256 keys
+/// begin with the key of such a filter, the sagas with exactly that key come first, on a page of their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -30,9 +31,9 @@ pub struct FoundSagas {
     pub next: Option<String>,
     /// False if the time ran out before the page was full.
     pub complete: bool,
-    /// The number of sagas that the search has looked at for this page.
+    /// The number of sagas that the search has read for this page. Those that it could skip do not count.
     pub examined: u64,
-    /// The time back to which the search has read the history; `None` if it has read only the open sagas.
+    /// The time back to which the search has read the history; `None` if it has read no event for this page.
     pub back_to: Option<Timestamp>,
 }
 
@@ -90,7 +91,7 @@ impl Sagas<'_> {
     ) -> Result<FoundSagas, Fault> {
         let limit = limit.clamp(1, ITEMS_MAX);
         if filter.includes_ended() {
-            return self.find_in_history(filter, from, limit, is_spent, None).await;
+            return self.find_in_history(filter, from, limit, is_spent).await;
         }
 
         let (sagas, mut page) = self.find_records(filter, from, limit, is_spent).await?;

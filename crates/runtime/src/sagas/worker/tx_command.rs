@@ -48,6 +48,7 @@ impl Worker<'_> {
         let saga = &self.machine().run.saga;
         let origin = saga.origin(step, saga.history.step(step).identity);
         let cause = saga.cause_of_step(step);
+        self.context.failed_attempts = saga.failures.attempts(step);
 
         // `propose` calls `saga_writes`. After a conflict, the handler runs again, and so does this callback.
         let last_answer = Mutex::new(None);

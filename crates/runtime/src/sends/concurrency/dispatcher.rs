@@ -56,7 +56,13 @@ impl Dispatcher {
     }
 
     /// Queues the due pointer `key`. Returns false if the lanes are full.
-    pub(super) fn try_add(&self, clock: Clock, key: &StreamName, limit: Limit) -> bool {
+    pub(super) fn try_add(
+        &self,
+        clock: Clock,
+        key: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> bool {
         let mut lanes = self.lanes.lock();
         if lanes.waiting() >= self.waiting_max {
             return false;
@@ -65,7 +71,8 @@ impl Dispatcher {
             && let Some(nonce) = nonce_of(key.as_str())
         {
             let order = parsed.due_ms + self.shift_ms(clock);
-            lanes.add(Entry { lane: limit.lane, order, nonce, clock, most: limit.most });
+            let Limit { lane, most } = limit;
+            lanes.add(Entry { lane, can_wait: !is_urgent, order, nonce, clock, most });
             self.changed.notify_one();
         }
         true

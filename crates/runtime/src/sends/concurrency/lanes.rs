@@ -1,7 +1,7 @@
 //! Decides which of one command's sends with a concurrency limit runs next. It does no I/O.
 //!
-//! The sends with the same key form a *lane*. Within a lane, the send that was due first runs first. The lanes take
-//! turns, so a customer with a thousand due sends does not hold up a customer with one.
+//! The sends with the same key form a *lane*. Within a lane, urgent sends run first, and otherwise the send that was
+//! due first. The lanes take turns, so a customer with a thousand due sends does not hold up a customer with one.
 //!
 //! A send is *running* while it counts against its limit. That is during its attempt and, if it begins a saga, until
 //! that saga has ended.
@@ -13,11 +13,13 @@ use crate::scheduler::time::Clock;
 /// A due send. It has just enough data to find the send's pointer (the record that says when it is due) in the journal
 /// again.
 ///
-/// The order of the fields matters: entries sort by their lane, and then by their time.
+/// The order of the fields matters: entries sort by their lane, then by their urgency, and then by their time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     /// The hash of the send's key.
     pub(super) lane: u64,
+    /// False for an urgent send, which therefore sorts first.
+    pub(super) can_wait: bool,
     /// The due time, converted to roughly the wall time so that entries on different clocks can be compared.
     pub(super) order: u64,
     pub(super) nonce: u64,

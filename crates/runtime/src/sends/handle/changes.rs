@@ -15,6 +15,7 @@ use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::Now;
+use crate::sends::kept_status::{KeptStatus, SendEnd};
 use crate::sends::stored::StoredSend;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::handle";
@@ -98,6 +99,12 @@ impl<'a> Sends<'a> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
 
+        // An operator who retries a dead letter wants it to run, even after the time at which it would have expired.
+        if send.record.is_dead_letter()
+            && let Some(policy) = &mut send.record.policy
+        {
+            policy.remove_expiry();
+        }
         send.record.failures = Failures::default();
         let writes = send.rewrite(commands, Some(Now::of(commands).ready()));
         commands.request_side_effect(writes).await
@@ -135,7 +142,13 @@ impl<'a> Sends<'a> {
 
     /// Removes `send`, on condition that its record is unchanged since it was read.
     async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
-        self.0.scheduler.commands.request_side_effect(send.removal()).await?;
+        let scheduler = &self.0.scheduler;
+        let mut writes = send.removal();
+        let end = if send.record.is_dead_letter() { SendEnd::Dead } else { SendEnd::Cancelled };
+        if let Some(status) = KeptStatus::of(&send.record, end) {
+            status.close(name, &scheduler.node, &mut writes);
+        }
+        scheduler.commands.request_side_effect(writes).await?;
         tracing::info!(target: LOG_TARGET, send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }

@@ -35,7 +35,7 @@ impl Sends<'_> {
     }
 
     /// True if no node attempts the send `id` even when it is due, because the send is held or has long been paused.
-    pub(super) async fn is_held(
+    pub(crate) async fn is_held(
         self,
         id: &str,
         command: &str,

@@ -34,6 +34,7 @@ use crate::scheduler::restore::RESUMED;
 use crate::scheduler::stored_command::to_stored;
 use crate::scheduler::time::{Clock, Now, Time};
 use crate::sends;
+use crate::sends::policy::StoredPolicy;
 use crate::sends::{SendRecord, SendRuntime};
 use crate::{FindingCode, Pausable};
 
@@ -220,7 +221,9 @@ impl CheckedSchedule {
                 // from a regular one at the same time.
                 let mark = if extra.is_some() { "/extra" } else { "" };
                 let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
-                let send = SendRecord::new(commands, &origin, command, StoredContext::default());
+                let mut send =
+                    SendRecord::new(commands, &origin, command, StoredContext::default());
+                send.policy = StoredPolicy::of(&self.policy, now.wall);
                 record.last_ms = Some(at.as_millis());
                 record.send = send.id.clone();
                 self.command.clone_into(&mut record.command);

@@ -7,12 +7,15 @@
 //! | is a saga | nothing yet | by the effect that begins the saga |
 //! | is in another application | a call to that application | by a later effect |
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{Failure, Fault, FaultCode};
 use parking_lot::Mutex;
 
 use super::due_send::DueSend;
+use super::ending::WANTED_AGE_MAX;
 use crate::base::job_error::{JobError, JobErrorKind, OwnError};
 use crate::command::catalog::{AttemptResult, CatalogEntry, Handler};
 use crate::command::commit::{JoinedJob, Writes};
@@ -38,6 +41,8 @@ pub(super) struct Handled {
     /// The writes that remove the send and must still be committed; `None` if they were committed with the handler's
     /// own effect.
     pub(super) uncommitted: Option<Writes>,
+    /// The [ending](super::ending), which must be committed with `uncommitted`.
+    pub(super) ending: Writes,
 }
 
 impl DueSend<'_> {
@@ -68,25 +73,8 @@ impl DueSend<'_> {
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
             (None, Handler::Durable) => {
-                // After a conflict the handler runs again, and only its last answer counts.
-                let last_answer = Mutex::new(StepResult::Reply(Bytes::new()));
-                let writes_for = |answer| {
-                    *last_answer.lock() = answer;
-                    Ok(removal.clone())
-                };
-                let cause = record.cause_of_handler();
-                let joined =
-                    JoinedJob { origin: &record.id, cause: Some(&cause), writes: &writes_for };
-                let handler = &scheduler.joined_handlers[command.name.as_str()];
-                let committed = handler.try_joined(&payload, context, &joined, None).await;
                 uncommitted = None;
-                match committed {
-                    Ok(_) => Ok(last_answer.lock().clone()),
-                    Err(Failure::Fault(fault)) if fault.is_permanent() => {
-                        Ok(StepResult::Fault(fault))
-                    }
-                    Err(error) => Err(JobError::transient(error)),
-                }
+                self.call_with_tx(&payload, entry.schemas.version).await
             }
             (None, Handler::Plain(run)) => {
                 let applied = commands.node.journal.applied().get();
@@ -108,8 +96,39 @@ impl DueSend<'_> {
             }
         };
 
-        let rejection = self.rejection_in(answer, entry)?;
-        Ok(Handled { rejection, uncommitted })
+        let answer = final_answer(answer)?;
+        let rejection = self.rejection_in(answer.as_ref(), entry);
+        let mut ending = Writes::default();
+        if uncommitted.is_some() {
+            let records_failure = rejection.is_some()
+                && self.records_failure(Duration::ZERO).await.map_err(JobError::transient)?;
+            ending = self.ending_by_answer(answer.as_ref(), entry.schemas.version, records_failure);
+        }
+        Ok(Handled { rejection, uncommitted, ending })
+    }
+
+    /// Runs a handler that takes a `Tx`. Its own effect removes the send, and has the [ending](super::ending).
+    async fn call_with_tx(&self, payload: &Bytes, version: u32) -> AttemptResult {
+        let record = &self.send.record;
+        let records_failure =
+            self.records_failure(WANTED_AGE_MAX).await.map_err(JobError::transient)?;
+        // After a conflict the handler runs again, and only its last answer counts.
+        let last_answer = Mutex::new(StepResult::Reply(Bytes::new()));
+        let writes_for = |answer: StepResult| {
+            let mut writes = self.removal.clone();
+            writes.append(self.ending_by_answer(Some(&answer), version, records_failure));
+            *last_answer.lock() = answer;
+            Ok(writes)
+        };
+
+        let cause = record.cause_of_handler();
+        let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &writes_for };
+        let handler = &self.scheduler.joined_handlers[record.command.name.as_str()];
+        match handler.try_joined(payload, &self.context, &joined, None).await {
+            Ok(_) => Ok(last_answer.lock().clone()),
+            Err(Failure::Fault(fault)) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
+            Err(error) => Err(JobError::transient(error)),
+        }
     }
 
     /// Handles a send whose saga exists already. Returns `Ok` if the send counts as done, and a permanent error if an
@@ -144,27 +163,25 @@ impl DueSend<'_> {
         );
     }
 
-    /// The text of the rejection in the handler's `answer`, or `None` for a reply. Fails if the attempt has failed.
-    fn rejection_in(
-        &self,
-        answer: AttemptResult,
-        entry: &CatalogEntry,
-    ) -> Result<Option<String>, JobError> {
-        match answer {
-            Ok(StepResult::Fault(fault)) => {
-                Err(JobError::new(JobErrorKind::Permanent, fault.into()))
-            }
-            Ok(StepResult::Rejection(error)) => {
-                if (entry.is_forbidden)(&error) {
-                    report_forbidden(&self.scheduler.node, &self.send.record.command.name);
-                }
-                Ok(Some((entry.rejection)(&error)))
-            }
-            // A reply ends the send. So does a permanent `Err`, which here means that the handler has answered but its
-            // answer cannot be recorded: a send has no need to record an answer.
-            Ok(_) | Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
-            Err(error) => Err(error),
+    /// The text of the rejection in the handler's `answer`, or `None` for a reply.
+    fn rejection_in(&self, answer: Option<&StepResult>, entry: &CatalogEntry) -> Option<String> {
+        let Some(StepResult::Rejection(error)) = answer else { return None };
+        if (entry.is_forbidden)(error) {
+            report_forbidden(&self.scheduler.node, &self.send.record.command.name);
         }
+        Some((entry.rejection)(error))
+    }
+}
+
+/// The reply or the rejection that ends a send; `None` if the handler has answered, but its answer cannot be encoded.
+/// Fails if the attempt has failed.
+fn final_answer(attempted: AttemptResult) -> Result<Option<StepResult>, JobError> {
+    match attempted {
+        Ok(StepResult::Fault(fault)) => Err(JobError::new(JobErrorKind::Permanent, fault.into())),
+        Ok(answer) => Ok(Some(answer)),
+        // A permanent `Err` here means that the handler has done its work, so the send must not run again.
+        Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 

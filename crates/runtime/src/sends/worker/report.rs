@@ -9,24 +9,45 @@ use catga_core::Context;
 
 use crate::base::supervisor::{Setback, Subject};
 use crate::scheduler::failures::Failures;
-use crate::sends::SendRuntime;
+use crate::sends::{SendRecord, SendRuntime};
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
 
 /// The details of a send that are needed to report one attempt. It does not borrow the send's record, since the record
 /// is consumed when a failure is stored.
 pub(super) struct AttemptReport<'a> {
-    pub(super) sends: &'a SendRuntime,
+    sends: &'a SendRuntime,
     /// The name of the send.
-    pub(super) name: &'a str,
+    name: &'a str,
     /// The same name if the program has chosen it; `None` if it is a generated id.
-    pub(super) given_name: Option<&'a str>,
+    given_name: Option<&'a str>,
     /// The name of the send's command.
-    pub(super) command: String,
-    pub(super) context: &'a Context,
+    command: String,
+    context: &'a Context,
 }
 
-impl AttemptReport<'_> {
+impl<'a> AttemptReport<'a> {
+    pub(super) fn new(
+        sends: &'a SendRuntime,
+        name: &'a str,
+        record: &SendRecord,
+        context: &'a Context,
+    ) -> Self {
+        let given_name = (name != record.id).then_some(name);
+        Self { sends, name, given_name, command: record.command.name.clone(), context }
+    }
+
+    /// Reports a send that was dropped because it has expired.
+    pub(super) fn expired(&self) {
+        self.sends.metrics.count_attempt("expired");
+        tracing::warn!(target: LOG_TARGET,
+            send = self.name,
+            command = self.command,
+            correlation_id = self.context.correlation.as_deref(),
+            "a send has expired, and is dropped"
+        );
+    }
+
     /// Counts an attempt that has ended the send, with a reply or with a `rejection`.
     pub(super) fn count_success(&self, rejection: Option<&str>) {
         let outcome = if rejection.is_some() { "rejected" } else { "done" };

@@ -35,7 +35,7 @@ fn failed_messages_round_trip_or_are_rejected() {
             FailedMessage { message: Some(message), attempts, error, partition, person, origin };
         let event = failed.clone().into_event(StreamName::new("catga.inbox", "a"));
         assert_eq!(FailedMessage::decode(event.schema, &event.payload), Ok(failed));
-        assert!(FailedMessage::decode(event.schema + 1, &event.payload).is_err());
+        assert!(FailedMessage::decode(event.schema + 2, &event.payload).is_err());
 
         let mut changed = event.payload.to_vec();
         choices.change(&mut changed);

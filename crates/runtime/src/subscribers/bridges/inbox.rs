@@ -19,7 +19,8 @@
 //!   was wrong. [`offsets_ahead`] carries the positions over to a renamed inbox.
 //! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
 //!   rows run at once. [`restore_hold`] stops the inbox after that database was restored, and [`waiting_rows`] reports
-//!   rows that this release cannot read.
+//!   rows that this release cannot read. [`row_options`] applies the delay, the name and the limit of a row, and
+//!   [`table_backlog`] counts the rows. [`key_order`] keeps the rows of a key in order.
 //!
 //! A message that cannot be run:
 //! - [`failed_message`] is the event that keeps such a message in the journal.
@@ -32,6 +33,7 @@ mod connection;
 pub(super) mod failed_message;
 mod former_bookmarks;
 pub(super) mod intake;
+mod key_order;
 mod mapping;
 mod message_effect;
 mod message_key;
@@ -41,7 +43,9 @@ mod partition_record;
 mod queue_intake;
 mod rerun;
 mod restore_hold;
+mod row_options;
 pub(crate) mod subscriber;
+mod table_backlog;
 pub(super) mod table_intake;
 mod topic_intake;
 mod waiting_rows;
@@ -51,16 +55,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Consumer, Source};
-use catga_core::{Command, StreamName};
+use catga_core::{Command, Retry, SendPolicy, StreamName};
 
 use self::intake::RunIntake;
 use self::mapping::{CommandMapping, PersonalTrust};
 use super::MapError;
-use crate::StartFault;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
 use crate::command::catalog::Catalog;
 use crate::command::command_tables::CommandTables;
+use crate::{Limits, StartFault};
 
 /// The category that is reserved for inboxes. The stream `catga.inbox/NAME` stores an inbox's failed messages, and the
 /// record `catga.inbox/NAME/PARTITION` stores its position in a partition.
@@ -98,6 +102,8 @@ pub struct Inbox {
     is_own_database: bool,
     /// True if the key of a message becomes the key of the saga that its command begins.
     has_saga_keys: bool,
+    /// The retries and the timeout of each message. A message that becomes a send passes them on.
+    policy: SendPolicy,
     /// The function that reads the source and runs the commands. `None` until the inbox is passed to `Builder::take`.
     pub(crate) run: Option<RunIntake>,
 }
@@ -128,6 +134,7 @@ impl Inbox {
             principal: None,
             is_own_database,
             has_saga_keys: is_own_database,
+            policy: SendPolicy::default(),
             run: None,
         }
     }
@@ -207,6 +214,27 @@ impl Inbox {
         Self { principal: Some(principal.into()), ..self }
     }
 
+    /// Limits the attempts at each message, and sets the delays between them. The later messages of a queue or a
+    /// partition wait meanwhile. A message that becomes a send, such as one whose handler takes no `Tx`, gets this
+    /// policy as its [`retry`](catga_core::SendOptions::retry).
+    pub fn retry(mut self, retry: Retry) -> Self {
+        self.policy.retry = Some(retry);
+        self
+    }
+
+    /// Limits the time of each attempt, in place of `limits.deadline`, or of `limits.attempt_timeout` for a handler
+    /// without a `Tx`.
+    pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
+        self.policy.attempt_timeout = Some(timeout);
+        self
+    }
+
+    /// The supervisor's time limit for an attempt. The inbox's own timeout is the deadline of the command, which ends
+    /// the attempt before this limit does.
+    fn time_limit(&self, limits: &Limits) -> Duration {
+        limits.attempt_timeout.saturating_add(self.policy.attempt_timeout.unwrap_or_default())
+    }
+
     /// The types of the inbox's commands.
     pub(crate) fn messages(&self) -> impl Iterator<Item = MessageType> {
         self.mappings.iter().map(|mapping| mapping.command_type)
@@ -226,6 +254,7 @@ impl Inbox {
     fn consumer(&self) -> Consumer {
         let mut consumer = Consumer::default();
         consumer.inbox = self.name;
+        consumer.takes_options = true;
         // The table holds back the rows that the inbox cannot read. A custom mapping might read any row, so in that
         // case declare no restrictions.
         if !self.has_custom_mapping() {
@@ -250,6 +279,7 @@ impl Inbox {
     /// Adds the configuration errors to `faults`.
     pub(crate) fn check(&self, faults: &mut Vec<StartFault>, catalog: &Catalog) {
         let mut reasons = Vec::from_iter(self.source.check().err());
+        reasons.extend(self.policy.check().err());
         if let Some(retention) = self.key_retention {
             reasons.extend(check_key_retention(retention).err());
         }

@@ -5,6 +5,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use catga_broker::TableBacklog;
 use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
@@ -19,6 +20,8 @@ pub(crate) struct BridgeMonitor {
     /// The flag that the next skip sets. All [`RetriedItem`]s that are not skipped yet share it. If there are no such
     /// items, the `Weak` cannot be upgraded, and there is nothing to skip.
     skip_flag: Mutex<Weak<AtomicBool>>,
+    /// The last count of the rows, if the bridge is an inbox of the program's own database.
+    table_backlog: Mutex<TableBacklog>,
 }
 
 /// A part of a bridge that advances and fails independently, such as an outbox, a queue or one partition of a topic.
@@ -44,7 +47,14 @@ impl BridgeMonitor {
 
     /// The number of messages that are known to wait for an inbox, in all lanes together.
     pub(crate) fn behind(&self) -> u64 {
-        self.lanes.lock().values().map(Lane::behind).fold(0, u64::saturating_add)
+        let in_lanes = self.lanes.lock().values().map(Lane::behind).fold(0, u64::saturating_add);
+        // The count of a table includes the rows in the lane, unless they were sent after that count.
+        in_lanes.max(self.table_backlog.lock().rows)
+    }
+
+    /// Notes the rows that wait in the inbox's table.
+    pub(super) fn set_table_backlog(&self, backlog: TableBacklog) {
+        *self.table_backlog.lock() = backlog;
     }
 
     /// Notes that a message or an event is being retried, until the result is dropped.
@@ -64,14 +74,19 @@ impl BridgeMonitor {
         true
     }
 
-    /// Forgets all lanes. Called when this node no longer runs the bridge.
+    /// Forgets all lanes and the backlog. Called when this node no longer runs the bridge.
     pub(crate) fn clear(&self) {
         self.lanes.lock().clear();
+        self.set_table_backlog(TableBacklog::default());
     }
 
     /// Changes a `Running` status to `Retrying` if a lane has an outage. Of several outages, the status shows the one
-    /// with the most failures.
+    /// with the most failures. Also adds the age of a table's oldest row.
     pub(crate) fn add_to(&self, status: &mut SubscriberStatus) {
+        if let Some(age) = self.table_backlog.lock().age {
+            status.backlog_age = Some(age);
+        }
+
         let outage = self.lanes.lock().values().filter_map(|lane| lane.work.outage()).max();
         if matches!(status.state, SubscriberState::Running)
             && let Some(outage) = outage

@@ -15,13 +15,14 @@ mod status;
 
 use std::time::Duration;
 
-use catga_core::{Context, Offset, OnFailure, RecordedEvent, Timestamp};
+use catga_core::{Context, Fault, Message, NewEvent, Offset, OnFailure, RecordedEvent, Timestamp};
 use catga_engine::Verdict;
 use catga_journal::failpoints::Failpoint;
 
 use super::cursor::{EventPosition, ProcessedRange};
 use super::progress::SubscriberProgress;
 use super::records::RecordKeys;
+use crate::base::failure_events::{DeliveryFailed, failure_event};
 use crate::base::work_error::WorkError;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
@@ -29,6 +30,7 @@ use crate::command::sends::Cause;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
+use crate::subscribers::is_failure_wanted;
 use crate::subscribers::renames::event_names::EventNames;
 use crate::subscribers::renames::past_cursors::PastCursors;
 
@@ -142,7 +144,9 @@ impl Recorder<'_> {
 
         let becomes_dead_letter = !failed.is_deferred
             && next.queue().get(failed.position).is_none_or(|before| before.is_deferred);
+        let mut writes = Writes::default();
         if becomes_dead_letter {
+            writes.events.extend(Box::pin(self.failure_event(event, &failed)).await?);
             let subscriber = subscription.name;
             let position = event.meta.position;
             let attempts = failed.attempts;
@@ -169,9 +173,41 @@ impl Recorder<'_> {
         let parks = failed.is_deferred || subscription.on_failure == OnFailure::Park;
         let stream = event.meta.stream.clone();
         next.change(QueueChange::Failed { stream, parks, event: failed });
-        self.record_with(Writes::default(), next).await?;
+        // A failure event belongs to the tenant and the trace of the event that has failed.
+        let context =
+            if writes.events.is_empty() { Context::default() } else { event.meta.context() };
+        if self.commit(writes, self.owner.wall_time(), &context, None, next).await?.is_some() {
+            return Err(StopReason::Fenced);
+        }
         work.advanced();
         Ok(())
+    }
+
+    /// The event that tells the program that `event` has become a dead letter. `None` if no subscriber takes it, or if
+    /// another failure has led to `event`.
+    async fn failure_event(
+        &self,
+        event: &RecordedEvent,
+        failed: &FailedEvent,
+    ) -> Result<Option<NewEvent>, Fault> {
+        let Owner { subscription, commands, .. } = self.owner;
+        if !is_failure_wanted(commands, DeliveryFailed::NAME).await? {
+            return Ok(None);
+        }
+        let delivered = event.into();
+        let cause = Cause::of_delivery(self.owner.journal(), subscription.name, &delivered).await?;
+        if cause.follows_failure {
+            return Ok(None);
+        }
+
+        Ok(Some(failure_event(&DeliveryFailed {
+            subscriber: subscription.name.to_owned(),
+            event: event.name.to_string(),
+            stream: event.meta.stream.to_string(),
+            position: event.meta.position,
+            index: event.meta.index,
+            attempts: failed.attempts,
+        })))
     }
 
     /// Why the queue is full, in words for an operator; `None` if it has room for one more event.

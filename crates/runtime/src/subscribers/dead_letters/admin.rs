@@ -23,13 +23,18 @@ pub(crate) struct SubscriberAdmin<'a> {
 
 impl SubscriberAdmin<'_> {
     /// Lists the dead letters of `subscriber`, in the order in which they failed.
-    pub(crate) fn dead_letters<'a>(
+    pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
+        // A follower first catches up, so that the list shows everything that was acknowledged.
+        self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
+        self.applied_dead_letters(subscriber).await
+    }
+
+    /// As [`dead_letters`](Self::dead_letters), for a caller that has confirmed the head of the journal.
+    pub(crate) fn applied_dead_letters<'a>(
         &'a self,
         subscriber: &'a str,
     ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
         Box::pin(async move {
-            // A follower first catches up, so that the list shows everything that was acknowledged.
-            self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
             let journal = &*self.commands.node.journal;
 
             let Some(RecordedProgress { progress, .. }) =

@@ -116,7 +116,7 @@ impl OwnershipEpoch<'_> {
 
         if *request.name == *RETRY {
             // The main loop makes the attempts, and the first one is due at once.
-            let attempts_left = self.owner.commands.node.limits.delivery_attempts;
+            let attempts_left = self.owner.subscription.attempts_max(&self.owner.commands.node);
             progress.update(FailedEvent { attempts_left, ..failed });
             self.retries.postpone(position, Duration::ZERO);
             return self.recorder.record().await;

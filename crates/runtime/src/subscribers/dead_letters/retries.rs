@@ -18,7 +18,6 @@ use tokio::sync::{Notify, oneshot};
 
 use super::queue::FailedEvent;
 use crate::base::supervisor::BACKOFF;
-use crate::command::Commands;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::delivery::outcome::StopReason;
@@ -31,7 +30,7 @@ pub(crate) const BLOCKING_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// The times of the next retries, and the attempts that run in tasks.
 ///
-/// None of this is recorded. A new owner attempts each event at once, unless the event's last error asked for a wait.
+/// None of this is recorded. A new owner attempts each event at once, unless [`resume`](Self::resume) finds a wait.
 #[derive(Default)]
 pub(crate) struct Retries {
     /// The time of the next attempt at each failed event. An event without an entry is due at once.
@@ -80,8 +79,8 @@ impl RunTask {
 }
 
 impl Retries {
-    /// Creates the schedule for a new owner. If an event's last error asked for a wait, the event waits for whatever is
-    /// left of that time.
+    /// Creates the schedule for a new owner. If an event's last error or the subscriber's policy asks for a wait, the
+    /// event waits for whatever is left of that time.
     pub(crate) fn resume(recorder: &Recorder<'_>) -> Self {
         let owner = recorder.owner;
         let mut retries = Self::default();
@@ -89,7 +88,12 @@ impl Retries {
             // If the former owner's clock was ahead, `event.at` may lie in the future. `waited_ms` is then 0, so the
             // event waits for the requested time once more, but never longer.
             let waited_ms = owner.wall_time().as_millis().saturating_sub(event.at.as_millis());
-            let left = event.hints.wait().saturating_sub(Duration::from_millis(waited_ms));
+            let mut wait = event.hints.wait();
+            // A policy may wait for an hour. A rolling restart must not use up its attempts within a minute.
+            if owner.subscription.retry.is_some() && event.is_deferred {
+                wait = wait.max(delay_of(event, owner));
+            }
+            let left = wait.saturating_sub(Duration::from_millis(waited_ms));
             if !left.is_zero() {
                 retries.postpone(event.position, owner.host().now().saturating_add(left));
             }
@@ -152,15 +156,9 @@ impl Retries {
     }
 
     /// Schedules the next attempt at an event that has just failed. The backoff grows with each used attempt.
-    pub(crate) fn schedule(&mut self, event: &FailedEvent, commands: &Commands) {
-        let earlier_failures = match event.attempts_left {
-            // With no attempts left, the event is retried only during an outage, and then with the longest backoff.
-            0 => u32::MAX,
-            left => commands.node.limits.delivery_attempts.saturating_sub(left).saturating_sub(1),
-        };
-        let backoff = BACKOFF.delay(earlier_failures, commands.node.host.random());
-        let wait = backoff.max(event.hints.wait());
-        self.postpone(event.position, commands.node.host.now().saturating_add(wait));
+    pub(crate) fn schedule(&mut self, event: &FailedEvent, owner: &Owner) {
+        let wait = delay_of(event, owner).max(event.hints.wait());
+        self.postpone(event.position, owner.host().now().saturating_add(wait));
     }
 
     /// Sets the time of the next attempt at the event at `position`.
@@ -253,4 +251,21 @@ impl Retries {
         };
         RunTask { result, task: AbortOnDrop(host.spawn("delivery", Box::pin(run))) }
     }
+}
+
+/// The delay between the last attempt at `event` and its next one.
+fn delay_of(event: &FailedEvent, owner: &Owner) -> Duration {
+    let Owner { subscription, commands, .. } = owner;
+    let failed = match event.attempts_left {
+        // With no attempts left, the event is retried only during an outage, and then with the longest backoff.
+        0 => u32::MAX,
+        left => subscription.attempts_max(&commands.node).saturating_sub(left),
+    };
+    // The delays of a policy follow only the attempts that count. It may wait for an hour, and the election of a leader
+    // must not cost that hour.
+    let has_counted = event.attempts > 0 && !event.hints.is_of_node();
+    if subscription.retry.is_some() && !has_counted {
+        return Duration::ZERO;
+    }
+    subscription.delay_after(failed, &commands.node)
 }

@@ -60,7 +60,8 @@ impl OwnershipEpoch<'_> {
 
             // This success shows that the systems which the subscriber calls are up. If they seemed to be down, each
             // event that failed meanwhile gets a full set of attempts again.
-            let new_attempts = if was_outage { commands.node.limits.delivery_attempts } else { 0 };
+            let new_attempts =
+                if was_outage { subscription.attempts_max(&commands.node) } else { 0 };
             let mut next = next.clone();
             next.end_doubts(new_attempts);
 

@@ -36,7 +36,7 @@ impl OwnershipEpoch<'_> {
     /// Makes one attempt at the failed event at `position`. If an attempt has been running in a task, takes its result
     /// instead.
     pub(super) async fn retry(&mut self, position: EventPosition) -> Result<(), StopReason> {
-        let owner @ Owner { commands, .. } = self.owner;
+        let owner = self.owner;
         let Some(before) = self.recorder.progress.queue().get(position).cloned() else {
             return Ok(());
         };
@@ -87,7 +87,7 @@ impl OwnershipEpoch<'_> {
             failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || stays_deferred);
             failed.is_doubtful = before.is_doubtful;
         }
-        self.retries.schedule(&failed, commands);
+        self.retries.schedule(&failed, owner);
 
         // An event with no attempts left is attempted only to see whether an outage is over. Do not record such a
         // failure, or a long outage would keep adding to the journal. The exception is a failure that turns a deferred
@@ -115,7 +115,7 @@ fn give_up_forgotten(before: FailedEvent) -> FailedEvent {
 
 /// True if `error` reports an outage of the node itself, and the event should wait it out without using up an attempt.
 fn waits_for_outage(owner: &Owner, error: &WorkError, failed_at: Timestamp) -> bool {
-    match error.hints.outage() {
+    match owner.subscription.outage(error.hints) {
         None => false,
         Some(Outage::Unavailable) => true,
         // The event itself may cause an overload, so this wait has a limit.

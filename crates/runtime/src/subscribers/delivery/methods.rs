@@ -88,6 +88,7 @@ impl Subscription {
             ("each", self.each == other.each),
             ("from", self.from == other.from),
             ("on_failure", self.on_failure == other.on_failure),
+            ("retry", self.retry == other.retry),
             ("attempt_timeout", self.attempt_timeout == other.attempt_timeout),
             ("concurrency", streams(self) == streams(other)),
             ("imported_events", takes_imported(self) == takes_imported(other)),

@@ -20,7 +20,6 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::pause::HELD;
 use super::target::DeliveryError;
 use crate::base::race::race;
-use crate::base::supervisor::BACKOFF;
 use crate::base::work_error::WorkError;
 use crate::command::commit::Writes;
 use crate::subscribers::PAGE;
@@ -213,11 +212,13 @@ impl OwnershipEpoch<'_> {
         subscription.running();
         let mut failed = FailedEvent::new(event, attempts, &failure.error, owner.wall_time());
         if failure.is_transient {
-            failed.attempts_left = commands.node.limits.delivery_attempts - attempts;
-            failed.is_doubtful = true;
-            failed.is_deferred = failed.attempts_left > 0 || next.queue().withholds_dead_letters();
+            failed.attempts_left = subscription.attempts_max(&commands.node) - attempts;
+            // With a policy of its own, the subscriber gives up after its last attempt even during an outage.
+            failed.is_doubtful = subscription.retry.is_none();
+            failed.is_deferred = failed.attempts_left > 0
+                || (failed.is_doubtful && next.queue().withholds_dead_letters());
         }
-        self.retries.schedule(&failed, commands);
+        self.retries.schedule(&failed, owner);
         Box::pin(self.recorder.set_aside(event, failed, next)).await.map(|()| None)
     }
 }
@@ -235,18 +236,20 @@ pub(super) fn count_early_failure(
 ) -> Option<Duration> {
     // An outage of the node's own parts, such as the journal or a view, is not the event's fault, so it uses up no
     // attempt.
-    let is_outage = error.hints.outage().is_some();
+    let Owner { subscription, commands, .. } = owner;
+    let is_outage = subscription.outage(error.hints).is_some();
     let backoff = if is_outage {
         owner.work.failed(error)
     } else {
-        BACKOFF.delay(*attempts, owner.host().random())
+        subscription.delay_after(*attempts + 1, &commands.node)
     };
     let wait = backoff.max(error.hints.wait());
     if !is_outage {
         *attempts += 1;
     }
 
-    let is_in_time = owner.host().now().saturating_sub(started) + wait <= BLOCKING_TIME_MAX;
-    let has_attempts_left = *attempts < owner.commands.node.limits.delivery_attempts;
+    let is_in_time =
+        owner.host().now().saturating_sub(started).saturating_add(wait) <= BLOCKING_TIME_MAX;
+    let has_attempts_left = *attempts < subscription.attempts_max(&commands.node);
     (is_in_time && has_attempts_left).then_some(wait)
 }

@@ -54,7 +54,10 @@ impl Subscription {
         let time_limit = self.attempt_timeout.unwrap_or(commands.node.limits.attempt_timeout);
         let watch = commands.node.error_texts.watch();
         let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
-        let mut delivered = attempted.unwrap_or_else(|why| Err(self.interruption_error(why)));
+        let mut delivered = match attempted {
+            Ok(returned) => returned.map_err(|error| self.count_postponed(error)),
+            Err(why) => Err(self.interruption_error(why)),
+        };
 
         // An error may quote personal data, so it is cleaned before a log, a record or a span gets it.
         let mut error_text = None;

@@ -86,7 +86,8 @@ impl dyn DeliveryTarget + '_ {
         Box::pin(async move {
             let delivery = Delivery::new(origin.name, Some(event.meta.clone()), attempt)
                 .recorded_in(origin.incarnation);
-            let context = event.meta.context();
+            let mut context = event.meta.context();
+            context.failed_attempts = attempt.saturating_sub(1);
 
             let call = self.call(event, &delivery, &context, tx)?;
             let call = CurrentJob::of_delivery(self.name(), event).handle().scope(call);

@@ -16,7 +16,7 @@ use catga_core::{Offset, RecordedEvent};
 use catga_journal::Filter;
 
 use crate::base::race::{race, unless};
-use crate::base::supervisor::{BACKOFF, Work};
+use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
@@ -174,7 +174,7 @@ impl<'a> NodeSubscriber<'a> {
     async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
         let Self { subscription, commands, work } = self;
         let host = &*commands.node.host;
-        let attempts_max = commands.node.limits.delivery_attempts;
+        let attempts_max = subscription.attempts_max(&commands.node);
 
         let Some(origin) = self.origin_if_due(event) else { return Ok(()) };
 
@@ -215,7 +215,7 @@ impl<'a> NodeSubscriber<'a> {
                     subscription.retrying(event, attempt, &error.text);
                     // All later events wait for this one, so the supervisor treats the failure like an outage.
                     work.failed(&error);
-                    let wait = BACKOFF.delay(attempt - 1, host.random());
+                    let wait = subscription.delay_after(attempt, &commands.node);
                     sleep(wait.max(error.hints.wait())).await;
                     attempt += 1;
                     continue;
@@ -270,7 +270,7 @@ impl<'a> NodeSubscriber<'a> {
     /// Turns a failure that an outage has caused into a postponement, which uses up no attempt.
     fn postpone_if_outage(&self, error: DeliveryError) -> DeliveryError {
         match error {
-            DeliveryError::Failed(error) if error.hints.outage().is_some() => {
+            DeliveryError::Failed(error) if self.subscription.outage(error.hints).is_some() => {
                 let wait = self.work.failed(&error).max(error.hints.wait());
                 DeliveryError::Postponed { error, wait, has_called: false }
             }

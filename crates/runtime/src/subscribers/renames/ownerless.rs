@@ -197,8 +197,21 @@ async fn find_overlaps(
 
 /// The names of all subscribers that have a cursor in the journal.
 pub(crate) async fn recorded_subscribers(journal: &dyn Journal) -> Result<Vec<String>, Fault> {
-    let all = read_subscribers_except(journal, &|_| false).await?;
-    Ok(all.iter().map(|subscriber| subscriber.name.clone()).collect())
+    let mut names = Vec::new();
+    // Return an empty list if the backend cannot list records by prefix. Such a backend has no journal time either,
+    // which is how it is recognized.
+    if journal.time_ms().is_none() {
+        return Ok(names);
+    }
+
+    let mut next_page = Some(PREFIX.to_owned());
+    while let Some(from) = next_page {
+        let page = journal.records(PREFIX, &from, PAGE).await?;
+        // Each subscriber has several records, and only the key of its cursor yields a name.
+        names.extend(page.records.iter().filter_map(|(key, _)| RecordKeys::subscriber_of(key)));
+        next_page = page.next;
+    }
+    Ok(names)
 }
 
 /// Reads the subscribers that have a cursor in the journal, except those whose name `is_excluded`.
@@ -207,28 +220,15 @@ async fn read_subscribers_except(
     is_excluded: &(dyn Fn(&str) -> bool + Sync),
 ) -> Result<Vec<OwnerlessSubscriber>, Fault> {
     let mut found = Vec::new();
-    // Return an empty list if the backend cannot list records by prefix. Such a backend has no journal time either,
-    // which is how it is recognized.
-    if journal.time_ms().is_none() {
-        return Ok(found);
-    }
-
-    let mut next_page = Some(PREFIX.to_owned());
-    while let Some(from) = next_page {
-        let page = journal.records(PREFIX, &from, PAGE).await?;
-        for (key, _) in page.records {
-            // Each subscriber has several records, and only the key of its cursor yields a name.
-            let Some(name) = RecordKeys::subscriber_of(&key) else { continue };
-            if is_excluded(&name) {
-                continue;
-            }
-            // A subscriber whose dead letters cannot be read is still listed, with counts of zero.
-            let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
-            let dead_letters = queue.failed().count();
-            let parked = queue.parked();
-            found.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
+    for name in recorded_subscribers(journal).await? {
+        if is_excluded(&name) {
+            continue;
         }
-        next_page = page.next;
+        // A subscriber whose dead letters cannot be read is still listed, with counts of zero.
+        let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
+        let dead_letters = queue.failed().count();
+        let parked = queue.parked();
+        found.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
     }
     Ok(found)
 }

@@ -246,7 +246,7 @@ impl DeadLetters {
         let more = if self.has_unlisted { " or more" } else { "" };
         let message = format!(
             "table `{table}` lacks the rows of its dead letters ({failed}) and of the effects behind them \
-             ({parked}{more}); retry or discard them with `letters table:{table}`. The first error: {}",
+             ({parked}{more}); see `letters list --source {table}`, and retry or discard them. The first error: {}",
             first.error
         );
         let since = Some(Timestamp::from_millis(first.at_ms));

@@ -1,7 +1,9 @@
 //! Commands that transactions of PostgreSQL send, and steps that change its rows once. Inboxes use PgBouncer.
 
+mod backlog;
 mod cancels;
 mod inbox;
+mod options;
 mod restores;
 mod rollouts;
 mod steps;

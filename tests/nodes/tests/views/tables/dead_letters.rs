@@ -60,6 +60,27 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_letters_of_a_node_include_those_of_its_tables() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_v2(dir.path(), 9).await;
+    sell(&node, "tea", &[5, -1]).await;
+    sell(&node, "tea", &[7]).await;
+    let position = node.dead_letters("sales").await.expect("listed")[0].position;
+    let letter = node.letters().list("", 10).await.expect("listed").items.remove(0);
+    assert_eq!(letter.id, format!("table:sales:{position}.1"));
+    assert_eq!((letter.kind, letter.waiting), (catga::admin::LetterKind::Table, 1));
+
+    node.letters().retry(&letter.id).await.expect("requested");
+    let stale = node.letters().discard_version(&letter.id, letter.version).await;
+    assert_eq!(stale.expect_err("it has failed again").code(), FaultCode::WrongState);
+    for _ in 0..2 {
+        node.letters().discard(&letter.id).await.expect("it is gone");
+    }
+    assert_eq!(letters(&node).await, []);
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, 7)]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_cannot_require_the_tag_of_a_dead_letter() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = start_v2(dir.path(), 9).await;

@@ -114,6 +114,7 @@ pub(super) async fn restore_one(
     // Steps run again, and may have other results.
     world.bank.payments().clear();
     world.caches.lock().clear();
+    world.exports.lock().rewind(backup.position.offset);
     world.count(Case::RestoredBackup, 1);
     let kept = backup.position.offset;
     if deployment.bucket.is_some() {

@@ -13,14 +13,15 @@ use catga_host::{Host, timeout};
 
 use super::disturbance::SKEW_MAX_MS;
 use super::load::Answers;
-use super::{WorkloadRun, contention, listings};
+use super::{WorkloadRun, contention, exports, listings};
 use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, ParcelWork, SERVE_WAIT, check_appends, check_delivery_order,
-    check_history_of, check_model, check_no_secret, check_order, check_people, check_refusals,
-    check_repeated, check_steps, check_tickets, check_timers, check_views, missing_delivery,
-    missing_effect, missing_receipt, open_work, unexplained_finding,
+    check_failures, check_history_of, check_model, check_no_secret, check_order, check_people,
+    check_refusals, check_repeated, check_steps, check_tickets, check_timers, check_views,
+    missing_delivery, missing_effect, missing_reaction, missing_receipt, open_work,
+    unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -78,6 +79,9 @@ impl Inspection<'_> {
         }
         self.check_history()?;
         self.parcel_work().check()?;
+        if world.has(Feature::Retries) {
+            self.until_ok(|| exports::check_states(self.run)).await??;
+        }
         self.run.wait_for_answers(Box::pin(self.repeat_requests())).await?;
         if self.phase != Phase::Healed && world.has(Feature::Forgetting) {
             let has_failed = simulation.machines_in_use().iter().any(Machine::disk_has_failed);
@@ -105,6 +109,13 @@ impl Inspection<'_> {
             let passes = |node| check_passes(node, world(), issued.clone(), is_restored);
             self.until_ok(|| ask(self.run, machine, passes)).await??;
             check_no_secret(&machine.name(), machine.host.disk())?;
+        }
+        if world.has(Feature::Retries) {
+            // By the later phases, the time of most statuses is over, so this seldom has to wait.
+            if self.phase != Phase::Healed {
+                self.until_ok(|| exports::pending_statuses(self.run)).await?;
+            }
+            check_failures(world)?;
         }
         simulation.oracle.verdict()
     }
@@ -171,6 +182,11 @@ impl Inspection<'_> {
             return Err(format!("the new subscriber has not got {token}"));
         }
         drop(history);
+        if world.has(Feature::Retries)
+            && let Some(missing) = missing_reaction(world)
+        {
+            return Err(missing);
+        }
         for Reader { name, tokens, may_miss, .. } in self.readers() {
             let history = world.history.lock();
             let forgettable = Forgettable::of(&history);

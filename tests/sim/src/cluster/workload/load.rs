@@ -9,6 +9,7 @@ use futures_util::future::{join, join_all, join5};
 use super::backups::{self, MadeBackup};
 use super::{WorkloadRun, contention, listings};
 use crate::invariants::AnsweredAppend;
+use crate::workload::exports;
 use crate::workload::features::{Feature, Features};
 use crate::workload::leases::Contender;
 use crate::workload::meters::{Append, version_of};
@@ -29,6 +30,9 @@ const BURST_MS: u64 = 15;
 
 /// The average time between two tasks that want a lease, and between two pairs of direct appends.
 const CONTEST_INTERVAL_MS: u64 = 200;
+
+/// The average time between two exports.
+const EXPORT_INTERVAL_MS: u64 = 300;
 
 const BACKUPS: usize = 3;
 
@@ -112,7 +116,15 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
     let contenders = join_all(contenders);
     let parcels = move_parcels(run, ticks, rng.fork());
     let lists = listings::check_during_faults(run, ticks, rng.fork());
-    let unanswered = join5(alarms, pauses, contenders, parcels, lists);
+    let exports = count(Feature::Retries, ms / EXPORT_INTERVAL_MS).map(|number| {
+        let mut rng = rng.fork();
+        Box::pin(async move {
+            host.sleep(ticks.mul_f64(rng.f64())).await;
+            exports::client::run(number, nodes, world, rng).await;
+        })
+    });
+    let sends = join(alarms, join_all(exports));
+    let unanswered = join5(sends, pauses, contenders, parcels, lists);
     let appends = count(Feature::Appends, ms / CONTEST_INTERVAL_MS).flat_map(|pair| {
         let at = ticks.mul_f64(rng.f64());
         [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))

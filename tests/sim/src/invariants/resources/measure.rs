@@ -72,6 +72,7 @@ impl MeasuredNode<'_> {
             | "journal-watch" | "link deadlines" | "log-flush" | "history-repair"
             | "membership" | "raft" | "session" | "engine-upgrade" | "releases" | "agenda" => 1,
             "compaction" | "compactor" | "summarizer" | "sweeper" | "retention" => 1,
+            "backlogs" => 1,
             "health" | "foreign-cursors" | "index-repair" | "followers" | "leases" => 1,
             "history-scrub" | "segment-scrub" | "unknown-events" | "compressor" | "compression" => {
                 1

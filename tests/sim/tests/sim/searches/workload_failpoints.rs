@@ -62,4 +62,5 @@ searches! {
     detects_token_ignores_clock: TokenIgnoresClock violates Leases;
     detects_pass_outlives_restore: PassOutlivesRestore violates Durability;
     detects_bucket_without_erasures: BucketWithoutErasures violates Completion;
+    detects_failure_event_apart: FailureEventApart violates Reads;
 }

@@ -118,6 +118,14 @@ impl CalleeJob<'_> {
             Said::Fault(fault) if is_withdrawal && fault.code() == FaultCode::SagaCancelled => {
                 Said::Withdrawn
             }
+            Said::Fault(fault) if fault.code() == FaultCode::SagaRunning => {
+                Said::Fault(for_caller(fault))
+            }
+            // A send is done once its saga has begun. Do not pass on why a quick saga has failed, or the caller would
+            // take that for the failure of its send.
+            Said::Rejection(_) | Said::Fault(_) if !self.headers.waits_for_saga => {
+                Said::Fault(Fault::new(FaultCode::SagaFailed, "the saga has begun, and has failed"))
+            }
             Said::Fault(fault) => Said::Fault(for_caller(fault)),
             said => said,
         };

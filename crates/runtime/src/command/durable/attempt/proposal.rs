@@ -93,7 +93,7 @@ fn answer_job(job: &JoinedJob<'_>, code: Option<&str>, effect: &mut Effect) -> R
 
     // `effect.answer` is now unused, so it carries the job's cause to the subscribers of the events.
     if let Some(cause) = job.cause
-        && cause.is_event()
+        && (cause.is_event() || cause.follows_failure)
         && !effect.events.is_empty()
     {
         effect.answer = PassedCause::answer(cause);

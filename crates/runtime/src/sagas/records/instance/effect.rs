@@ -81,7 +81,7 @@ impl Instance {
             let came_early = alarm.clock() != Clock::Ready && obsolete.contains(&key);
             obsolete.retain(|other| *other != key);
             if came_early || !former_alarms.contains(alarm) {
-                writes.put(key, PointerValue::of(*alarm, "", None));
+                writes.put(key, PointerValue::of(*alarm, ""));
             }
         }
 

@@ -18,7 +18,8 @@
 //! | running  | one of these limits is reached, or the error is permanent     | failed                    |
 //! | running  | an attempt fails after an operator has skipped the message    | failed                    |
 //!
-//! The child module [`retries`] decides what follows a failed attempt.
+//! The child module [`retries`] decides what follows a failed attempt. With `Inbox::retry`, that policy replaces both
+//! limits.
 
 mod retries;
 
@@ -29,7 +30,7 @@ use std::time::Duration;
 use catga_broker::BrokerMessage;
 use catga_core::{Context, EncodedCommand, Fault, Offset, StreamName};
 
-use self::retries::{AttemptError, MessageRetries};
+use self::retries::{AttemptError, MessageRetries, RetryWait};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
 use super::failed_message::FailedMessage;
 use super::intake::{Intake, Interruption};
@@ -179,12 +180,14 @@ impl Intake<'_> {
                 }
             }
 
+            pending.context.failed_attempts = retries.failed_attempts();
             let effect = self.effect_of(message, &arrival, &pending);
             let attempted = match &pending.command {
                 Ok(command) => {
                     let _permit = self.wait_for_permit(&arrival, command).await?;
                     let item = arrival.supervised_item("run", message);
-                    let run = work.attempt(item, node.limits.attempt_timeout, effect.run(command));
+                    let time_limit = self.target.inbox.time_limit(&node.limits);
+                    let run = work.attempt(item, time_limit, effect.run(command));
                     match run.await {
                         Ok(returned) => returned.map_err(AttemptError::from),
                         Err(interrupted) => Err(AttemptError::from(interrupted)),
@@ -203,13 +206,24 @@ impl Intake<'_> {
             };
 
             if let Some(wait) = retries.after_failure(self, &arrival, &mut pending, error) {
-                self.sleep(wait.backoff).await?;
-                while self.host().now() < wait.not_before && !retries.is_skipped() {
-                    self.sleep(POLL_INTERVAL).await?;
-                }
+                self.wait_for_retry(wait, &retries).await?;
             }
             self.check_fence(&arrival).await?;
         }
+    }
+
+    /// Waits until the next attempt may begin. An operator's skip ends the second part of `wait`.
+    async fn wait_for_retry(
+        &self,
+        wait: RetryWait,
+        retries: &MessageRetries,
+    ) -> Result<(), Interruption> {
+        self.sleep(wait.backoff).await?;
+        while self.host().now() < wait.not_before && !retries.is_skipped() {
+            let left = wait.not_before.saturating_sub(self.host().now());
+            self.sleep(left.min(POLL_INTERVAL)).await?;
+        }
+        Ok(())
     }
 
     /// Maps `message` to its command. Returns `None` if the inbox ignores the message.
@@ -292,6 +306,8 @@ impl Intake<'_> {
             origin: &pending.origin,
             key: pending.key.as_ref().map(MessageKey::for_effect),
             saga_key: self.target.inbox.saga_key_of(message),
+            row_options: self.target.inbox.row_options_of(message),
+            policy: self.target.inbox.policy,
             writes: arrival.writes.clone(),
         }
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use catga_broker::BrokerMessage;
+use catga_broker::{BrokerMessage, CommandRow};
 use catga_core::{Fault, NewEvent, Person, RecordedEvent, StagedPerson, StreamName, person_id};
 use catga_engine::RecordWrite;
 use serde::{Deserialize, Serialize};
@@ -25,8 +25,12 @@ use crate::command::people::keys::{
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
 
-/// The version of the event's payload.
-const SCHEMA: u32 = 1;
+/// The newest version of the event's payload. Only a row with options, such as a delay, is stored in it. An earlier
+/// build would retry that row without its options, and refuses this version.
+const SCHEMA: u32 = 2;
+
+/// The version for all other messages. Its fields are the same.
+const SCHEMA_WITHOUT_OPTIONS: u32 = 1;
 
 /// The maximum size of the event's payload, not counting the growth of an encrypted body. It equals the upper bound of
 /// `limits.answer_bytes`.
@@ -175,6 +179,8 @@ impl FailedMessage {
         let Self { message, attempts, error, partition, person, origin } = self;
         // Base64 makes an encrypted body a third larger.
         let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
+        let options = message.as_ref().and_then(|message| message.attribute(CommandRow::OPTIONS));
+        let schema = if options.is_some() { SCHEMA } else { SCHEMA_WITHOUT_OPTIONS };
         let message = message.map(|message| StoredMessage::of(message, person));
         let mut payload =
             Payload { message, attempts, error: shortened(&error), partition, origin };
@@ -187,7 +193,7 @@ impl FailedMessage {
         }
 
         let payload = bytes.into();
-        NewEvent { stream, name: FAILED.into(), schema: SCHEMA, tags: Vec::new(), payload }
+        NewEvent { stream, name: FAILED.into(), schema, tags: Vec::new(), payload }
     }
 
     /// Decodes the failed message that `event` keeps. An encrypted body stays encrypted.

@@ -16,6 +16,7 @@ use catga_journal::Watermark;
 use tokio::sync::SetOnce;
 
 use super::Inbox;
+use super::table_backlog::{ReportBacklog, report_backlog};
 use super::table_intake::TakeTable;
 use crate::base::race::race;
 use crate::base::supervisor::{Work, WorkKind};
@@ -33,6 +34,7 @@ pub(crate) struct InboxTarget {
     /// Set only once the node has started, since handlers read views and call the node.
     pub(crate) handlers: SetOnce<Arc<Handlers>>,
     pub(crate) monitor: BridgeMonitor,
+    pub(super) report_backlog: ReportBacklog,
 }
 
 /// Takes the messages of an inbox while this node owns it.
@@ -55,7 +57,7 @@ pub(super) enum Interruption {
 
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
-        Self { inbox, handlers: SetOnce::new(), monitor: BridgeMonitor::default() }
+        Self { inbox, handlers: SetOnce::new(), monitor: BridgeMonitor::default(), report_backlog }
     }
 }
 

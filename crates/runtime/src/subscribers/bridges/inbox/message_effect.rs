@@ -2,17 +2,20 @@
 //! key or the next offset of its partition.
 //!
 //! A handler with a `Tx` runs at once, and the writes of the inbox join the handler's effect. Any other command, such
-//! as a saga, is recorded as a send, which the scheduler runs later.
+//! as a saga, is recorded as a send, which the scheduler runs later. So is a row with options, such as a delay,
+//! whatever its handler is.
 
 use catga_core::saga::StepResult;
-use catga_core::{Context, Due, EncodedCommand, Fault, Offset, StagedSend};
+use catga_core::{Context, Due, EncodedCommand, Fault, Offset, SendPolicy, StagedSend};
 use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
 
+use super::row_options::apply_row_options;
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
 use crate::command::sends::ids::check_unused;
+use crate::command::sends::names::check_replaced;
 use crate::command::sends::{SendOrigin, report_forbidden};
 
 const LOG_TARGET: &str = "catga_runtime::read::bridge::execution";
@@ -27,6 +30,10 @@ pub(super) struct MessageEffect<'a> {
     pub(super) key: Option<(IdempotencyKey, PayloadHashes)>,
     /// The key of the saga, if the command begins one.
     pub(super) saga_key: Option<&'a str>,
+    /// The options as JSON, if the message is a row with options.
+    pub(super) row_options: Option<&'a str>,
+    /// The retries and the timeout of the inbox.
+    pub(super) policy: SendPolicy,
     /// Additional writes of the effect, such as the offset of the message.
     pub(super) writes: Writes,
 }
@@ -35,11 +42,14 @@ impl MessageEffect<'_> {
     /// Makes one attempt at `command`, and returns the offset of the effect.
     pub(super) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
         let entry = self.handlers.catalog.get(&command.name).map_err(Fault::invalid)?;
-        if !matches!(entry.handler, Handler::Durable) {
+        if !matches!(entry.handler, Handler::Durable) || self.row_options.is_some() {
             return Ok(self.commit(Some(command)).await?);
         }
 
-        let Self { handlers, context, origin, key, writes, .. } = self;
+        let Self { handlers, context, origin, key, policy, writes, .. } = self;
+        let mut context = context.clone();
+        context.deadline = policy.attempt_timeout;
+        let context = &context;
         let writes_for_answer = |answer| {
             // A rejected message is done, and is not retried. Log the rejection, since no caller receives it.
             if let StepResult::Rejection(error) = answer {
@@ -67,7 +77,8 @@ impl MessageEffect<'_> {
     /// Commits the writes without running a handler, and returns the offset of the effect. If there is a `command`, the
     /// effect also records it as a send.
     pub(super) async fn commit(self, command: Option<&EncodedCommand>) -> Result<Offset, Fault> {
-        let Self { handlers, context, origin, key, saga_key, mut writes } = self;
+        let Self { handlers, context, origin, key, saga_key, row_options, policy, mut writes } =
+            self;
         let commands = &handlers.commands;
         let (key, hashes) = key.unzip();
         let hashes = hashes.unwrap_or_default();
@@ -84,13 +95,20 @@ impl MessageEffect<'_> {
 
         if let Some(command) = command {
             let is_saga = handlers.catalog.is_saga(&command.name);
-            let sends = [StagedSend::Send {
+            let mut sends = [StagedSend::Send {
                 command: command.clone(),
                 due: Due::NOW,
                 name: None,
                 key: if is_saga { saga_key.map(str::to_owned) } else { None },
                 concurrency: None,
+                policy,
             }];
+            let mut replaced = None;
+            if let Some(json) = row_options {
+                apply_row_options(json, commands.node.host.wall_ms(), &mut sends[0])?;
+                let check = check_replaced(&commands.node, context, &sends, None, false);
+                replaced = Some(Box::pin(check).await);
+            }
             // Fail if the id of the send is already in use. The inbox remembers message ids only for a limited time, so
             // an earlier message may have had the same id, and hence the same `origin`.
             check_unused(&*commands.node.journal, context, origin, &sends).await?;
@@ -101,7 +119,7 @@ impl MessageEffect<'_> {
                 origin: origin.to_owned(),
                 is_job: false,
                 cause: None,
-                replaced: None,
+                replaced: replaced.as_ref(),
             };
             writes.append(commands.send_writes(&sends, &sender)?);
         }

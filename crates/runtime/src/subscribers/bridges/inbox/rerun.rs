@@ -54,6 +54,8 @@ impl DeadLetterRerun<'_> {
                         // The idempotency key was already recorded with the failed message.
                         key: None,
                         saga_key: inbox.saga_key_of(&message),
+                        row_options: inbox.row_options_of(&message),
+                        policy: inbox.policy,
                         writes,
                     };
                     let first_origin = match failed.origin {

@@ -65,7 +65,8 @@ pub(crate) async fn run_with_intake(
         run(&Intake { target, handlers, released, is_paused }).await;
     };
     let epoch = async {
-        let reason = epoch.await;
+        // Count the backlog beside the epoch, since the intake does not begin during an operator's pause.
+        let Err(reason) = race(epoch, (target.report_backlog)(target, &commands.node)).await;
         released.advance(SIGNALLED);
         reason
     };
@@ -114,7 +115,7 @@ pub(crate) async fn retry_failed_message(
     let rerun =
         DeadLetterRerun { inbox: &target.inbox, handlers, event, fallback_origin: dead_letter_id };
     let run = Box::pin(rerun.run(writes));
-    let attempt = owner.work.attempt(dead_letter_id, node.limits.attempt_timeout, run);
+    let attempt = owner.work.attempt(dead_letter_id, target.inbox.time_limit(&node.limits), run);
 
     // Treat an attempt with an unknown outcome as failed. That is safe: its effect and this node's next effect both
     // require that the cursor is unchanged, so only one of them counts.

@@ -1,7 +1,8 @@
 //! Reads the table of commands in the program's own database for an inbox.
 //!
-//! A transaction of the program sends a command by adding a row to that table. Rows with the same key are taken in
-//! order. All other rows run concurrently, so that they share the syncs of the journal.
+//! A transaction of the program sends a command by adding a row to that table. Rows with the same key, or with the
+//! same name for their sends, are taken in order. All other rows run concurrently, so that they share the syncs of the
+//! journal.
 //!
 //! | a row is      | until                                          | and then is                                 |
 //! |---------------|------------------------------------------------|---------------------------------------------|
@@ -11,7 +12,6 @@
 //!
 //! While it is connected, the reader also deletes old rows, and reports rows that this release cannot read.
 
-use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -26,6 +26,7 @@ use super::attempt_limit::AttemptLimit;
 use super::attempts::{Arrival, MessageOutcome};
 use super::connection::Connection;
 use super::intake::{Intake, Interruption};
+use super::key_order::KeyOrder;
 use super::restore_hold::RestoreHold;
 use super::waiting_rows::report_waiting_rows;
 use crate::base::context::NodeContext;
@@ -62,14 +63,6 @@ enum Stage {
 
 /// Takes one row through its next stage.
 type StageFuture<'a> = BoxFuture<'a, Result<Stage, Interruption>>;
-
-/// Keeps the rows of each key in order.
-#[derive(Default)]
-struct KeyOrder {
-    /// For each key that has a running row, the rows that wait behind it. The table limits how many rows it delivers
-    /// without an acknowledgement, so the queues are bounded.
-    waiting: HashMap<String, VecDeque<CommandRow>>,
-}
 
 impl TableIntake<'_> {
     /// Takes the rows of the table, and reconnects after each failure, until this node no longer owns the inbox.
@@ -147,7 +140,7 @@ impl TableIntake<'_> {
                     }
                 }
                 Ok(Ok(Stage::Recorded(row, offset))) => {
-                    if let Some(next_row) = key_order.next_after(&row) {
+                    for next_row in key_order.next_after(&row) {
                         running.push(self.record(next_row, &lane.work, &limit));
                     }
                     running.push(self.acknowledge(*row, offset));
@@ -223,28 +216,5 @@ impl TableIntake<'_> {
             work.advanced();
             node.host.sleep(CLEANING_INTERVAL).await;
         }
-    }
-}
-
-impl KeyOrder {
-    /// Returns `row` if it may run at once. Otherwise queues it behind the earlier rows of its key.
-    fn admit(&mut self, row: CommandRow) -> Option<CommandRow> {
-        let Some(key) = &row.message.key else { return Some(row) };
-        if let Some(queue) = self.waiting.get_mut(key) {
-            queue.push_back(row);
-            return None;
-        }
-        self.waiting.insert(key.clone(), VecDeque::new());
-        Some(row)
-    }
-
-    /// Notes that the row `recorded` no longer runs. Returns the next row of its key, which may run at once.
-    fn next_after(&mut self, recorded: &CommandRow) -> Option<CommandRow> {
-        let key = recorded.message.key.as_ref()?;
-        let next_row = self.waiting.get_mut(key).and_then(VecDeque::pop_front);
-        if next_row.is_none() {
-            self.waiting.remove(key);
-        }
-        next_row
     }
 }

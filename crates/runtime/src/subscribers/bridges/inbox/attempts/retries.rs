@@ -80,6 +80,18 @@ impl MessageRetries {
             self.stall_watch.get_or_insert_with(|| arrival.work.watch(None));
         }
 
+        let retry = intake.target.inbox.policy.retry;
+        let attempts_max = retry.map_or(limits.delivery_attempts, |retry| retry.attempts);
+        let error = match error {
+            // Under the inbox's own policy every failure counts, unless the node is unavailable or overloaded.
+            AttemptError::Outage(error)
+                if retry.is_some() && can_give_up && !error.hints.is_of_node() =>
+            {
+                AttemptError::Failed(error)
+            }
+            error => error,
+        };
+
         let last_error = match error {
             AttemptError::Outage(error) | AttemptError::Failed(error)
                 if is_skipped && can_give_up =>
@@ -95,10 +107,8 @@ impl MessageRetries {
                 }
                 error
             }
-            AttemptError::Failed(error) if self.failed_attempts + 1 < limits.delivery_attempts => {
-                let backoff = BACKOFF.delay(self.failed_attempts, intake.host().random());
+            AttemptError::Failed(error) if self.failed_attempts + 1 < attempts_max => {
                 self.failed_attempts += 1;
-
                 let name = &arrival.name;
                 tracing::warn!(target: LOG_TARGET,
                     bridge = intake.target.inbox.name,
@@ -107,7 +117,7 @@ impl MessageRetries {
                     correlation_id = pending.context.correlation.as_deref(),
                     "the command of {name} failed"
                 );
-                return Some(RetryWait { backoff, not_before: now + error.hints.wait() });
+                return Some(self.wait_after(&error, intake));
             }
             AttemptError::Failed(error) | AttemptError::Permanent(error) => {
                 self.failed_attempts += 1;
@@ -116,6 +126,22 @@ impl MessageRetries {
         };
         pending.command = Err(last_error.text);
         None
+    }
+
+    /// The wait after an attempt that has failed with `error`, and has counted.
+    fn wait_after(&self, error: &WorkError, intake: &Intake<'_>) -> RetryWait {
+        let now = intake.host().now();
+        let random = intake.host().random();
+        let not_before = now + error.hints.wait();
+        let Some(retry) = intake.target.inbox.policy.retry else {
+            return RetryWait {
+                backoff: BACKOFF.delay(self.failed_attempts - 1, random),
+                not_before,
+            };
+        };
+        // The delay of a policy may be long, so it belongs to the part of the wait that an operator can end.
+        let delay = retry.delay_after(self.failed_attempts, random);
+        RetryWait { backoff: Duration::ZERO, not_before: not_before.max(now + delay) }
     }
 
     /// Notes a retryable fault. Returns true if such faults have lasted for `retry_period`.

@@ -1,0 +1,34 @@
+//! The options with which a transaction has sent a row: a delay, a name and a limit of concurrency.
+
+use std::num::NonZeroU32;
+
+use serde::Deserialize;
+
+/// The options of a row, from its attribute [`CommandRow::OPTIONS`](crate::CommandRow::OPTIONS). An inbox records such
+/// a row as a send with these options.
+///
+/// In a name or a key, `/` separates the parts: `remind/7` is the tuple `("remind", 7)`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+// An option of a later release must not be ignored.
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RowOptions {
+    /// When the row was sent, in milliseconds since 1970 by the clock of the database.
+    pub sent_ms: u64,
+    /// The delay from that time.
+    pub after_ms: Option<u64>,
+    /// The name of the send.
+    pub named: Option<String>,
+    /// The key and the limit of its concurrency.
+    pub concurrency: Option<(String, NonZeroU32)>,
+}
+
+impl RowOptions {
+    /// Decodes the value of the attribute.
+    ///
+    /// # Errors
+    /// When the JSON is invalid, or has an option that this release does not know.
+    pub fn parse(json: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(json)
+    }
+}

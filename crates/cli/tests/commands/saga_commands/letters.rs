@@ -1,0 +1,176 @@
+//! The commands for dead letters of all kinds.
+
+use std::error::Error;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use catga::Limits;
+use catga::prelude::*;
+use serde_json::json;
+
+use crate::TOKEN;
+use crate::saga_commands::shop::{Bill, Served, Shop};
+use crate::visits::Counted;
+
+struct Statements(Arc<AtomicBool>);
+
+#[service]
+impl Statements {
+    /// Its name is also that of a command.
+    #[subscriber(name = "retry", each = "cluster", from = "now")]
+    async fn fetch(&self, _event: &Counted) -> Result<(), String> {
+        if self.0.load(Relaxed) { Ok(()) } else { Err("the bank is down".to_owned()) }
+    }
+}
+
+/// A node with one dead letter of a subscriber, and three of sends.
+async fn with_dead_letters(shop: &Shop) -> Result<Served, Box<dyn Error>> {
+    let mut limits = Limits::default();
+    limits.delivery_attempts = 1;
+    limits.retry_period = Duration::from_millis(1);
+    let statements = Statements(shop.is_bank_up.clone());
+    let node = Served::start(shop.builder().limits(limits).service(|_| statements)).await;
+    node.prints("letters", "no dead letters");
+    node.0.publish(Counted { page: "home".into() }).await?;
+    for number in 1..=3 {
+        node.0.send(Bill { number, after_s: 0 }).await?;
+    }
+    node.lists("letters list", 4).await;
+    Ok(node)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn letters_of_all_kinds_are_counted_listed_and_retried() -> Result<(), Box<dyn Error>> {
+    let shop = Shop::default();
+    let node = with_dead_letters(&shop).await?;
+    let groups = node.json("letters");
+    let group =
+        |index: usize| json!(["kind", "source", "count"].map(|name| &groups["items"][index][name]));
+    assert_eq!(
+        [group(0), group(1)],
+        [json!(["send", "bank.pay", 3]), json!(["subscriber", "retry", 1])]
+    );
+    node.prints("letters", "the bank is down");
+    node.prints("letters list --limit 2", "--from 'send:bill/2'");
+    node.lists("letters list --from send:bill/2", 2).await;
+    node.lists("letters list --source retry", 1).await;
+    node.lists("letters list --kind send --cause BANK", 3).await;
+
+    node.fails("letters retry", "or give --all");
+    node.fails("letters retry retry", "is not the id of a dead letter");
+    node.fails("letters retry --cause timeout", "no dead letter fits");
+    node.fails("letters retry --source retry", "stopped after 0 of 1: the bank is down");
+    node.fails("letters retry --source bank.pay", "stopped after 0 of 3");
+    node.lists("letters list", 4).await;
+
+    shop.is_bank_up.store(true, Relaxed);
+    node.prints("letters retry send:bill/2", "1 ended as done or rejected");
+    node.fails("letters retry send:bill/2", "is not a dead letter");
+    node.prints("letters retry --cause down", "1 delivered, 2 ended");
+    assert_eq!(shop.payments.load(Relaxed), 3);
+    node.prints("letters", "no dead letters");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn letters_are_discarded_only_as_they_were_seen() -> Result<(), Box<dyn Error>> {
+    let shop = Shop::default();
+    let node = with_dead_letters(&shop).await?;
+    let version = node.json("letters list --kind send")["items"][0]["version"].to_string();
+    node.fails("letters discard send:bill/1@0", "does not have version 0");
+    node.prints(&format!("letters discard send:bill/1@{version}"), "1 discarded");
+    node.fails(&format!("letters discard send:bill/1@{version}"), "0 discarded");
+
+    node.prints("sends pause bank.pay", "is paused");
+    node.fails("letters retry send:bill/2", "paused or held");
+
+    node.fails("letters discard", "required");
+    node.fails("letters discard --cause down", "--count 2");
+    node.fails("letters discard --cause down --count 1", "nothing is discarded");
+    node.prints("letters discard --cause down --count 2", "2 discarded");
+    node.lists("letters list", 0).await;
+    assert_eq!(node.json("sends list")["items"][0]["name"], "bill/2", "it was no dead letter");
+    Ok(())
+}
+
+#[test]
+fn letters_of_an_earlier_release_are_reached_by_name() -> Result<(), Box<dyn Error>> {
+    let listener = TcpListener::bind(("127.0.0.1", 0))?;
+    let at = listener.local_addr()?.to_string();
+    // The earlier release has only the route of one subscriber.
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).concat();
+            let is_known = head.starts_with("GET /cluster/subscribers/mail/dead-letters ");
+            let (status, body) =
+                if is_known { (200, r#"{"deadLetters":[]}"#) } else { (404, "{}") };
+            let length = body.len();
+            write!(
+                stream,
+                "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+            )
+            .expect("the command reads its answer");
+        }
+    });
+    let letters = |arguments: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_catga"));
+        command
+            .env_clear()
+            .env("ADMIN_TOKEN", TOKEN)
+            .arg("letters")
+            .args(arguments)
+            .args(["--at", &at])
+            .output()
+    };
+    assert_eq!(String::from_utf8(letters(&["mail"])?.stdout)?, "no dead letters\n");
+    for arguments in [&[][..], &["discard", "send:a"]] {
+        let error = String::from_utf8(letters(arguments)?.stderr)?;
+        assert!(error.contains("earlier release") && error.contains("`letters NAME`"), "{error}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_send_is_changed_only_as_it_was_listed_and_its_retry_may_be_postponed()
+-> Result<(), Box<dyn Error>> {
+    let listener = TcpListener::bind(("127.0.0.1", 0))?;
+    let at = listener.local_addr()?.to_string();
+    std::thread::spawn(move || {
+        let letter = json!({ "id": "send:bill/1", "attempts": 1, "version": 7, "held": false });
+        // The send is not due at first, as when a rate limit has postponed it. Then it is gone.
+        let mut postponed = Some(json!({ "name": "bill/1", "version": 5 }));
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).concat();
+            let (status, body) = if head.starts_with("GET /cluster/letters?") {
+                (200, json!({ "items": [letter] }))
+            } else if head.starts_with("GET /cluster/sends/") {
+                postponed.take().map_or((404, json!({})), |send| (200, send))
+            } else if head.contains("%2F1&version=7 ") {
+                (202, json!({}))
+            } else {
+                (500, json!({}))
+            };
+            let length = body.to_string().len();
+            write!(
+                stream,
+                "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+            )
+            .expect("the command reads its answer");
+        }
+    });
+    for (line, expected) in [
+        ("letters retry --all", "1 ended as done or rejected\n"),
+        ("letters discard --count 1 --force --kind send", "1 discarded"),
+    ] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_catga"));
+        command.env_clear().env("ADMIN_TOKEN", TOKEN).args(line.split(' ')).args(["--at", &at]);
+        let output = command.output()?;
+        assert!(output.stdout.starts_with(expected.as_bytes()), "{line}: {output:?}");
+    }
+    Ok(())
+}

@@ -1,0 +1,333 @@
+//! Lists, counts, retries and discards the dead letters of subscribers, bridges, tables and sends.
+
+use axum::http::{Method, StatusCode};
+use axum::response::IntoResponse;
+use catga_core::{Fault, FaultCode, Timestamp};
+use catga_runtime::{Letter, LetterGroup, LetterKind, Letters, Node};
+use serde::Serialize;
+
+use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, found, page};
+use crate::Role;
+use crate::openapi::document::{BuiltIn, QueryParam, Reply};
+use crate::schema::built_in::named;
+
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (LIST, |request| Box::pin(list(request))),
+    (CAUSES, |request| Box::pin(causes(request))),
+    (SHOW, |request| Box::pin(show(request))),
+    (RETRY, |request| Box::pin(retry(request))),
+    (DISCARD, |request| Box::pin(discard(request))),
+];
+
+/// How the id of a send begins. The rest is its name, which may contain a key.
+const SEND_PREFIX: &str = "send:";
+
+const KIND: QueryParam = QueryParam::text(
+    "kind",
+    "Only these kinds, separated by commas: `subscriber`, `outbox`, `inbox`, `table` or `send`",
+);
+
+const SOURCE: QueryParam = QueryParam::text(
+    "source",
+    "Only those of the subscriber, bridge, table or command of this name",
+);
+
+const CAUSE: QueryParam =
+    QueryParam::text("cause", "Only those whose cause contains this text. Not for a viewer");
+
+const ID: QueryParam =
+    QueryParam::text("id", "Replaces the id in the path, where a proxy may decode or refuse `%2F`");
+
+const VERSION: QueryParam = QueryParam::count(
+    "version",
+    "The `version` of the dead letter; the status is 409 if it has changed or another request is unfinished",
+);
+
+const FORCE: QueryParam = QueryParam::flag(
+    "force",
+    "Discards it although an attempt may be running, which may still complete. Not with `version`",
+);
+
+const LIST: BuiltIn = BuiltIn {
+    path: "/cluster/letters",
+    name: "ListLetters",
+    summary: "Lists the dead letters of subscribers, bridges, tables and sends",
+    role: Some(Role::Viewer),
+    query: &[KIND, SOURCE, CAUSE, FROM, LIMIT],
+    answer: "A page: `items`, and `next` unless it is the last",
+    reply: Reply::Named(named!(LetterPage, "CatgaLetters")),
+    ..BuiltIn::FOR_OPERATORS
+};
+
+const CAUSES: BuiltIn = BuiltIn {
+    path: "/cluster/letters/causes",
+    name: "CountLetters",
+    summary: "Counts the dead letters by source and cause",
+    role: Some(Role::Reader),
+    query: &[KIND, SOURCE, CAUSE],
+    answer: "The groups, the largest first",
+    reply: Reply::Named(named!(Groups, "CatgaLetterGroups")),
+    ..LIST
+};
+
+const SHOW: BuiltIn = BuiltIn {
+    path: "/cluster/letters/{id}",
+    name: "ShowLetter",
+    summary: "Shows a dead letter",
+    params: &[("id", "The id of the dead letter, as the list has it")],
+    query: &[ID],
+    answer: "The dead letter",
+    reply: Reply::Named(named!(LetterBody, "CatgaLetter")),
+    ..CAUSES
+};
+
+const RETRY: BuiltIn = BuiltIn {
+    method: Method::POST,
+    path: "/cluster/letters/{id}/retry",
+    name: "RetryLetter",
+    summary: "Gives a dead letter a new set of attempts",
+    role: Some(Role::Operator),
+    query: &[ID, VERSION],
+    status: "202",
+    answer: "The request is recorded",
+    reply: Reply::Empty,
+    ..SHOW
+};
+
+const DISCARD: BuiltIn = BuiltIn {
+    method: Method::DELETE,
+    path: "/cluster/letters/{id}",
+    name: "DiscardLetter",
+    summary: "Discards a dead letter; the status is 409 while an attempt may be running",
+    query: &[ID, VERSION, FORCE],
+    ..RETRY
+};
+
+/// A page of dead letters.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetters))]
+struct LetterPage {
+    /// Those of subscribers and bridges, then of tables, then of sends.
+    items: Vec<LetterBody>,
+    /// Where the next page begins; null after the last. A viewer gets no page that begins at a send.
+    next: Option<String>,
+}
+
+/// Work that has failed for good.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetter))]
+struct LetterBody {
+    /// Its id. A viewer does not get that of a send.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    /// `subscriber`, `outbox`, `inbox`, `table` or `send`.
+    kind: &'static str,
+    /// The name of its subscriber, bridge, table or command.
+    source: String,
+    /// The name of the event or the command that has failed.
+    message: String,
+    /// The stream of the event. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stream: Option<String>,
+    /// The number of attempts.
+    attempts: u32,
+    /// The last error. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    /// The error without numbers, ids and quoted parts. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cause: Option<String>,
+    /// The time of the last attempt; null if it is not known.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    at: Option<Timestamp>,
+    /// The number of later events that wait behind it.
+    waiting: usize,
+    /// Changes when it fails again, or another dead send takes its name. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<u64>,
+    /// True if an attempt may be running.
+    running: bool,
+    /// True if a retry would wait, since its source is paused or this node holds its jobs.
+    held: bool,
+}
+
+/// The dead letters, counted by source and cause.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetterGroups))]
+struct Groups {
+    /// The largest first.
+    items: Vec<GroupBody>,
+}
+
+/// The dead letters of one source that have the same cause.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaLetterGroup))]
+struct GroupBody {
+    /// Their kind.
+    kind: &'static str,
+    /// The name of their subscriber, bridge, table or command.
+    source: String,
+    /// Their cause; null for all further causes of the source, after 1,000 groups.
+    cause: Option<String>,
+    /// Their number.
+    count: usize,
+    /// The number of later events that wait behind them.
+    waiting: usize,
+    /// The earliest of their last attempts.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    first: Option<Timestamp>,
+    /// The latest of their last attempts.
+    #[cfg_attr(test, schema(value_type = Option<String>))]
+    last: Option<Timestamp>,
+}
+
+impl LetterBody {
+    fn new(letter: Letter, is_viewer: bool) -> Self {
+        let mut body = Self {
+            id: None,
+            kind: letter.kind.as_str(),
+            source: letter.source.clone(),
+            message: letter.message.clone(),
+            stream: None,
+            attempts: letter.attempts,
+            error: None,
+            cause: None,
+            at: letter.at,
+            waiting: letter.waiting,
+            version: None,
+            running: letter.running,
+            held: letter.held,
+        };
+        if !is_viewer {
+            body.cause = Some(letter.cause());
+            body.stream = letter.stream.map(|stream| stream.as_str().to_owned());
+            body.error = Some(letter.error);
+            body.version = Some(letter.version);
+        }
+        if !is_viewer || letter.kind != LetterKind::Send {
+            body.id = Some(letter.id);
+        }
+        body
+    }
+}
+
+impl From<LetterGroup> for GroupBody {
+    fn from(group: LetterGroup) -> Self {
+        let LetterGroup { kind, source, cause, count, waiting, first, last, .. } = group;
+        Self { kind: kind.as_str(), source, cause, count, waiting, first, last }
+    }
+}
+
+/// The parameters that select dead letters.
+struct Filter {
+    kinds: Vec<LetterKind>,
+    source: Option<String>,
+    cause: Option<String>,
+}
+
+impl Filter {
+    fn read(request: &mut AdminRequest) -> Self {
+        let kind = |name: &str| {
+            let found = LetterKind::ALL.iter().find(|kind| kind.as_str() == name);
+            found.copied().ok_or_else(|| {
+                "expected `subscriber`, `outbox`, `inbox`, `table` or `send`".to_owned()
+            })
+        };
+        let kinds = request.query.one(KIND.name, |names| names.split(',').map(kind).collect());
+        Self {
+            kinds: kinds.unwrap_or_default(),
+            source: request.query.text(SOURCE.name),
+            cause: request.query.text(CAUSE.name),
+        }
+    }
+
+    fn letters<'a>(&'a self, node: &'a Node) -> Letters<'a> {
+        let mut letters = node.letters().with_kinds(&self.kinds);
+        if let Some(source) = &self.source {
+            letters = letters.with_source(source);
+        }
+        if let Some(cause) = &self.cause {
+            letters = letters.with_cause(cause);
+        }
+        letters
+    }
+}
+
+async fn list(request: &mut AdminRequest) -> Answer {
+    let filter = Filter::read(request);
+    let (from, limit) = page(&mut request.query);
+    let is_viewer = request.checked()?.is_viewer();
+    // By trying filters and beginnings of pages, a viewer could guess errors and the names of sends.
+    let is_of_event =
+        from.is_empty() || from.starts_with("subscriber:") || from.starts_with("table:");
+    if is_viewer && (filter.cause.is_some() || !is_of_event) {
+        let why = "a viewer can neither filter by cause nor begin a page at a send";
+        return Err(Fault::invalid(why).into());
+    }
+
+    let page = filter.letters(&request.node).list(&from, limit).await?;
+    found(&LetterPage {
+        items: page.items.into_iter().map(|letter| LetterBody::new(letter, is_viewer)).collect(),
+        next: page.next.filter(|next| !(is_viewer && next.starts_with(SEND_PREFIX))),
+    })
+}
+
+async fn causes(request: &mut AdminRequest) -> Answer {
+    let filter = Filter::read(request);
+    let groups = filter.letters(&request.checked()?.node).groups().await?;
+    found(&Groups { items: groups.into_iter().map(GroupBody::from).collect() })
+}
+
+async fn show(request: &mut AdminRequest) -> Answer {
+    let id = id(request);
+    let request = request.checked()?;
+    found(&LetterBody::new(existing(&request.node, &id).await?, request.is_viewer()))
+}
+
+async fn retry(request: &mut AdminRequest) -> Answer {
+    let version = version(request);
+    let id = id(request);
+    let letters = request.checked()?.node.letters();
+    match version {
+        Some(version) => letters.retry_version(&id, version).await?,
+        None => letters.retry(&id).await?,
+    }
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+async fn discard(request: &mut AdminRequest) -> Answer {
+    let version = version(request);
+    let is_forced = request.query.flag(FORCE.name);
+    let id = id(request);
+    let letters = request.checked()?.node.letters();
+    match version {
+        Some(_) if is_forced => {
+            return Err(Fault::invalid("give `force` or `version`, not both").into());
+        }
+        None if is_forced => letters.force_discard(&id).await?,
+        Some(version) => letters.discard_version(&id, version).await?,
+        // `Letters::discard` would not tell the operator that the dead letter is gone, or that an attempt may run.
+        None => {
+            let version = existing(&request.node, &id).await?.version;
+            letters.discard_version(&id, version).await?;
+        }
+    }
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+fn id(request: &mut AdminRequest) -> String {
+    request.query.text(ID.name).unwrap_or_else(|| request.param("id"))
+}
+
+fn version(request: &mut AdminRequest) -> Option<u64> {
+    let parse = |text: &str| text.parse().map_err(|_| format!("`{text}` is not a version"));
+    request.query.one(VERSION.name, parse)
+}
+
+async fn existing(node: &Node, id: &str) -> Result<Letter, Fault> {
+    let letter = node.letters().get(id).await?;
+    letter.ok_or_else(|| {
+        let message = format!("{id} is not a dead letter; it may have been retried or discarded");
+        Fault::new(FaultCode::NotFound, message)
+    })
+}

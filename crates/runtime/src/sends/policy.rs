@@ -1,0 +1,89 @@
+//! The stored form of a send's own options: its retries, its timeout, its urgency, its expiry and its kept status.
+
+use std::time::Duration;
+
+use catga_core::{Retry, SendPolicy, Timestamp};
+use prost::Message;
+
+use crate::scheduler::time::{Clock, Time};
+
+/// A [`SendPolicy`] in the record of a send. A zero means that the option is not set.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct StoredPolicy {
+    #[prost(uint32, tag = "1")]
+    attempts: u32,
+    #[prost(uint64, tag = "2")]
+    delay_ms: u64,
+    #[prost(uint64, tag = "3")]
+    delay_max_ms: u64,
+    #[prost(bool, tag = "4")]
+    has_jitter: bool,
+    #[prost(uint64, tag = "5")]
+    attempt_timeout_ms: u64,
+    #[prost(bool, tag = "6")]
+    pub(super) is_urgent: bool,
+    /// The wall time at which the send expires. Journal time would not do: it stands still while no node runs, and a
+    /// login code must not be mailed after an outage of an hour.
+    #[prost(uint64, tag = "7")]
+    expires_ms: u64,
+    #[prost(uint64, tag = "8")]
+    pub(super) keep_status_ms: u64,
+}
+
+impl StoredPolicy {
+    /// The stored form of `policy` for a send that is due at the wall time `due`; `None` if no option is set.
+    pub(super) fn of(policy: &SendPolicy, due: Timestamp) -> Option<Box<Self>> {
+        if *policy == SendPolicy::default() {
+            return None;
+        }
+        let expiry = |time| due.as_millis().saturating_add(millis(time));
+        let mut stored = Self {
+            attempt_timeout_ms: policy.attempt_timeout.map_or(0, millis),
+            is_urgent: policy.is_urgent,
+            expires_ms: policy.expires_after.map_or(0, expiry),
+            keep_status_ms: policy.keep_status.map_or(0, millis),
+            ..Self::default()
+        };
+        if let Some(retry) = policy.retry {
+            stored.attempts = retry.attempts;
+            stored.delay_ms = millis(retry.delay);
+            stored.delay_max_ms = millis(retry.delay_max);
+            stored.has_jitter = retry.has_jitter;
+        }
+        Some(Box::new(stored))
+    }
+
+    pub(super) fn retry(self) -> Option<Retry> {
+        if self.attempts == 0 {
+            return None;
+        }
+        let delay = Duration::from_millis(self.delay_ms);
+        let mut retry = Retry::new(self.attempts, delay);
+        retry.delay_max = Duration::from_millis(self.delay_max_ms);
+        retry.has_jitter = self.has_jitter;
+        Some(retry)
+    }
+
+    pub(super) fn attempt_timeout(self) -> Option<Duration> {
+        (self.attempt_timeout_ms > 0).then(|| Duration::from_millis(self.attempt_timeout_ms))
+    }
+
+    pub(super) fn expiry(self) -> Option<Time> {
+        (self.expires_ms > 0).then(|| Time::new(Clock::Wall, self.expires_ms))
+    }
+
+    /// Lets the send run whenever it is due.
+    pub(super) fn remove_expiry(&mut self) {
+        self.expires_ms = 0;
+    }
+
+    /// True if a build that does not know these options may run the send. Ignoring the urgency only delays it.
+    pub(super) fn may_be_ignored(self) -> bool {
+        Self { is_urgent: false, ..self } == Self::default()
+    }
+}
+
+/// Rounds up, so that a short time does not become the zero of an unset option.
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,41 @@
+//! Gives the send of a row the options of its `catga.send`: a delay, a name and a limit of concurrency.
+
+use std::time::Duration;
+
+use catga_broker::{BrokerMessage, CommandRow, RowOptions};
+use catga_core::{Due, Fault, StagedSend};
+
+use super::Inbox;
+
+impl Inbox {
+    /// The options of `message` as JSON; `None` unless it is a row with options.
+    pub(super) fn row_options_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
+        // At a broker, any producer could set this attribute, and replace a send of the program by its name.
+        if self.is_own_database { message.attribute(CommandRow::OPTIONS) } else { None }
+    }
+}
+
+/// Applies the options in `json` to `send`. `now_ms` is the wall time of this node.
+pub(super) fn apply_row_options(
+    json: &str,
+    now_ms: u64,
+    send: &mut StagedSend,
+) -> Result<(), Fault> {
+    let options = RowOptions::parse(json)
+        .map_err(|error| Fault::invalid(format!("cannot read the options of the row: {error}")))?;
+    let StagedSend::Send { due, name, concurrency, .. } = send else { return Ok(()) };
+
+    // The time that the row has spent in the table, or as a dead letter, counts towards its delay.
+    if let Some(after_ms @ 1..) = options.after_ms {
+        let due_ms = options.sent_ms.saturating_add(after_ms);
+        *due = Due::After(Duration::from_millis(due_ms.saturating_sub(now_ms)));
+    }
+    *name = options.named.as_deref().map(stored_name);
+    *concurrency = options.concurrency.map(|(key, limit)| (stored_name(&key), limit.get()));
+    Ok(())
+}
+
+/// Escapes a name as `tx.send` escapes the parts of a tuple. So `remind/7` is the name `("remind", 7)`.
+fn stored_name(name: &str) -> String {
+    name.replace('%', "%25")
+}

@@ -1,0 +1,31 @@
+//! Finds out whether any subscriber takes a [failure event](crate::base::failure_events). If none does, the event is
+//! not recorded.
+
+use catga_core::Fault;
+use catga_host::BoxFuture;
+
+use crate::command::Commands;
+use crate::subscribers::recorded_subscribers;
+use crate::subscribers::renames::event_names::EventNames;
+
+/// True if a subscriber or an outbox takes the events with the name `event`.
+///
+/// That subscriber may be missing from this node's program, as on a balanced node that only runs sends, or in the
+/// former release during a rollout. So the subscribers that have a cursor in the journal count too.
+pub(crate) fn is_failure_wanted<'a>(
+    commands: &'a Commands,
+    event: &'a str,
+) -> BoxFuture<'a, Result<bool, Fault>> {
+    Box::pin(async move {
+        if commands.taken_failures.get().is_some_and(|taken| taken.contains(&event)) {
+            return Ok(true);
+        }
+        let journal = &*commands.node.journal;
+        for subscriber in recorded_subscribers(journal).await? {
+            if EventNames::read(journal, &subscriber).await?.takes(event) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    })
+}
