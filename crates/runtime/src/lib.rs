@@ -36,7 +36,7 @@ pub use base::dead_letter::DeadLetter;
 pub use base::failure_events::{DeliveryFailed, SendFailed, SendFailure};
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
-pub use base::payload_json::{payload_json, payload_json_in, payload_json_in_hex};
+pub use base::payload_json::{payload_json, payload_json_in};
 pub use base::peers::{PeerCalls, PeerRequests};
 pub use base::search_text::SearchText;
 pub use base::start_error::{StartError, StartFault};

@@ -6,7 +6,7 @@ use catga_core::{RecordedEvent, TraceContext};
 use catga_engine::{Metadata, RecordedAnswer};
 use catga_host::{Disk, Files};
 use catga_journal::DumpedEffect;
-use catga_runtime::payload_json_in_hex;
+use catga_runtime::payload_json;
 use serde_json::{Value, json};
 
 use crate::Error;
@@ -44,8 +44,8 @@ pub fn dump(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
 pub(super) fn answer_json(answer: &RecordedAnswer) -> (&'static str, Value) {
     match answer {
         RecordedAnswer::None => ("none", Value::Null),
-        RecordedAnswer::Reply(payload) => ("reply", payload_json_in_hex(payload)),
-        RecordedAnswer::Rejection(payload) => ("refusal", payload_json_in_hex(payload)),
+        RecordedAnswer::Reply(payload) => ("reply", payload_json(payload)),
+        RecordedAnswer::Rejection(payload) => ("refusal", payload_json(payload)),
     }
 }
 
@@ -95,6 +95,6 @@ fn event(event: &RecordedEvent) -> Value {
         "name": &*event.name,
         "schema": event.schema,
         "tags": event.tags.iter().map(|tag| tag.as_str()).collect::<Vec<_>>(),
-        "data": payload_json_in_hex(&event.payload),
+        "data": payload_json(&event.payload),
     })
 }

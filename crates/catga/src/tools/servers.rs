@@ -8,7 +8,7 @@ use catga_core::{Fault, FaultCode, NewEvent, NodeName};
 use catga_engine::{Effect, Entry};
 use catga_host::{Disk, Files, Host, TokioHost};
 use catga_journal::{Backups, Which};
-use catga_runtime::payload_json_in_hex;
+use catga_runtime::payload_json;
 use serde_json::{Value, json};
 
 use super::Restored;
@@ -150,7 +150,7 @@ fn line(place: u64, effect: &Effect) -> Value {
             "name": &*event.name,
             "schema": event.schema,
             "tags": event.tags.iter().map(|tag| tag.as_str()).collect::<Vec<_>>(),
-            "data": payload_json_in_hex(&event.payload),
+            "data": payload_json(&event.payload),
         })
     };
     let (kind, answer) = answer_json(&effect.answer);

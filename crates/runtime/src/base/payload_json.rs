@@ -5,14 +5,11 @@
 
 use rmpv::Value as MsgPack;
 use serde_json::{Map, Number, Value};
-use uuid::{Uuid, Variant};
 
 /// Decodes a MessagePack or JSON payload for display, without knowing its type.
 ///
-/// A binary value with the length, the variant and a version of a UUID is shown as one, with hyphens.
-///
-/// These become strings of hexadecimal digits: other binary values, payloads of any other format, and 128-bit integers
-/// in MessagePack, which are stored as 16 bytes. An integer in JSON that needs more than 64 bits becomes a string.
+/// These become strings of hexadecimal digits: binary values, payloads of any other format, and 128-bit integers in
+/// MessagePack, which are stored as 16 bytes. An integer in JSON that needs more than 64 bits becomes a string.
 ///
 /// A payload that is a single digit is valid in both formats, and is read as MessagePack; see [`payload_json_in`].
 ///
@@ -25,20 +22,6 @@ use uuid::{Uuid, Variant};
 /// assert_eq!(payload_json(br#"{"cents": 7}"#), json!({"cents": 7}));
 /// ```
 pub fn payload_json(payload: &[u8]) -> Value {
-    decode(payload, from_binary)
-}
-
-/// As [`payload_json`], but a UUID is hexadecimal digits like any binary value. This is the format that the readers of
-/// dumps, of files with samples and of a program's own routes depend on.
-#[doc(hidden)]
-pub fn payload_json_in_hex(payload: &[u8]) -> Value {
-    decode(payload, hex)
-}
-
-/// Shows a binary value of MessagePack.
-type ShowBinary = fn(&[u8]) -> Value;
-
-fn decode(payload: &[u8], show_binary: ShowBinary) -> Value {
     if payload.is_empty() {
         return Value::Null;
     }
@@ -54,7 +37,7 @@ fn decode(payload: &[u8], show_binary: ShowBinary) -> Value {
 
     let mut rest = payload;
     match rmpv::decode::read_value(&mut rest) {
-        Ok(value) if rest.is_empty() => from_msgpack(&value, show_binary),
+        Ok(value) if rest.is_empty() => from_msgpack(&value),
         _ => hex(payload),
     }
 }
@@ -106,8 +89,7 @@ fn is_wide_integer(text: &str) -> bool {
     is_integer && text.parse::<u64>().is_err() && text.parse::<i64>().is_err()
 }
 
-fn from_msgpack(value: &MsgPack, show_binary: ShowBinary) -> Value {
-    let from_part = |part| from_msgpack(part, show_binary);
+fn from_msgpack(value: &MsgPack) -> Value {
     match value {
         MsgPack::Nil => Value::Null,
         MsgPack::Boolean(value) => Value::Bool(*value),
@@ -120,33 +102,21 @@ fn from_msgpack(value: &MsgPack, show_binary: ShowBinary) -> Value {
         MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(*value))),
         MsgPack::F64(value) => from_float(*value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),
-        MsgPack::Binary(bytes) => show_binary(bytes),
-        MsgPack::Array(values) => values.iter().map(from_part).collect(),
+        MsgPack::Binary(bytes) => hex(bytes),
+        MsgPack::Array(values) => values.iter().map(from_msgpack).collect(),
         MsgPack::Map(pairs) => {
             let mut fields = Map::new();
             for (key, value) in pairs {
                 // MessagePack allows any value as a key, and JSON only strings.
-                let key = match from_part(key) {
+                let key = match from_msgpack(key) {
                     Value::String(key) => key,
                     other => other.to_string(),
                 };
-                fields.insert(key, from_part(value));
+                fields.insert(key, from_msgpack(value));
             }
             Value::Object(fields)
         }
         MsgPack::Ext(kind, bytes) => serde_json::json!({ "ext": kind, "bytes": hex(bytes) }),
-    }
-}
-
-/// MessagePack stores a UUID as 16 bytes, and a `u128` too. Only the bits of the variant and the version tell them apart.
-fn from_binary(bytes: &[u8]) -> Value {
-    match Uuid::from_slice(bytes) {
-        Ok(id)
-            if id.get_variant() == Variant::RFC4122 && (1..=8).contains(&id.get_version_num()) =>
-        {
-            id.to_string().into()
-        }
-        _ => hex(bytes),
     }
 }
 
@@ -163,16 +133,9 @@ fn hex(bytes: &[u8]) -> Value {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use uuid::Uuid;
 
     use super::*;
-
-    #[test]
-    fn a_uuid_has_its_hyphens_but_a_large_number_has_none() {
-        let text = "550e8400-e29b-41d4-a716-446655440000";
-        let id = Uuid::try_parse(text).expect("a UUID");
-        let packed = rmp_serde::to_vec_named(&(id, u128::MAX)).expect("packed");
-        assert_eq!(payload_json(&packed), json!([text, "f".repeat(32)]));
-    }
 
     #[test]
     fn payloads_are_decoded_without_their_types() {

@@ -158,8 +158,7 @@ fn a_value_or_a_caller_finds_troubled_then_open_then_the_newest_sagas() {
         let saga = site[0].json("/cluster/sagas/place/O-77?principal=ann@shop.test").await;
         let shown = text(&saga["steps"][0]["input"]["payment"]);
         let id = Uuid::try_parse(shown).expect("a UUID").to_string();
-        assert_eq!(shown, id);
-        for pasted in [shown, &id.to_uppercase(), &id.replace('-', "")] {
+        for pasted in [shown, &id, &id.to_uppercase()] {
             let found = find(&site[0], pasted).await;
             assert_eq!(found["streams"][0]["stream"], format!("payment/{id}"));
             assert_eq!(keys(&found["sagas"]), "O-77");

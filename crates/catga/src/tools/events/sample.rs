@@ -7,7 +7,7 @@ use bytes::Bytes;
 use catga_core::sorted::VecMap;
 use catga_core::{EventFile, EventSample};
 use catga_journal::Which;
-use catga_runtime::payload_json_in_hex;
+use catga_runtime::payload_json;
 
 use super::{KINDS_MAX, read_events, too_many_kinds};
 use crate::Error;
@@ -64,7 +64,7 @@ pub fn sample_events(
     let into = into.as_ref();
     fs::create_dir_all(into).map_err(|error| named(into, &error))?;
     let write = |((name, schema), payload): ((Arc<str>, u32), Bytes)| {
-        let samples = vec![EventSample::new(&payload, payload_json_in_hex(&payload))];
+        let samples = vec![EventSample::new(&payload, payload_json(&payload))];
         let file =
             EventFile { event: name.to_string(), version: schema, unread: Vec::new(), samples };
         let path = into.join(file.file_name());

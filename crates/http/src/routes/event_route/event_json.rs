@@ -1,7 +1,7 @@
 use catga_core::{
     Aggregate, Decryption, EventVisitor, Fault, FaultCode, RecordedEvent, StreamEvent, StreamPlace,
 };
-use catga_runtime::{HistoryCursor, Node, payload_json_in_hex};
+use catga_runtime::{HistoryCursor, Node, payload_json};
 use serde::Serialize;
 
 use crate::response::event_json::EventJson;
@@ -40,7 +40,7 @@ impl EventWriters {
     }
 
     pub(super) async fn json(&self, node: &Node, event: &RecordedEvent) -> Result<String, Fault> {
-        let untyped = || write(event, &event.name, payload_json_in_hex(&event.payload));
+        let untyped = || write(event, &event.name, payload_json(&event.payload));
         let written =
             || self.writers.iter().find_map(|writer| writer(event)).unwrap_or_else(untyped);
         let mut decryption = Decryption::default();
