@@ -110,7 +110,7 @@ async fn events_are_read_in_pages_and_by_position() {
     let expected = json!({
         "position": position, "index": 0, "stream": format!("order/{}", orders[0]), "version": 1,
         "name": "order.created", "schema": 1, "at": event["at"], "tags": [],
-        "data": {"order_id": orders[0].to_string(), "customer_id": "ann"},
+        "data": {"order_id": orders[0].simple().to_string(), "customer_id": "ann"},
         "messageId": event["messageId"], "correlation": "ann",
     });
     assert_eq!(event, &expected);
