@@ -10,6 +10,8 @@ pub(crate) mod client;
 #[cfg(feature = "services")]
 mod copies;
 #[cfg(feature = "services")]
+mod isolation;
+#[cfg(feature = "services")]
 mod plan;
 #[cfg(feature = "services")]
 pub(crate) mod processes;

@@ -85,6 +85,8 @@ struct Application {
     cluster: Box<dyn Fn(Cluster) -> Cluster>,
     local_cluster: Box<dyn Fn(Cluster) -> Cluster>,
     readers: Option<EventReaders>,
+    /// The shards of a sharded program, for the number in `--shards`.
+    shards: Option<catga::applications::Shards>,
     /// The paths of the rejected settings, each with the reason.
     refused: Vec<(&'static str, String)>,
     title: &'static str,
@@ -155,6 +157,7 @@ impl Launcher {
             cluster: Box::new(|cluster| cluster),
             local_cluster: Box::new(|cluster| cluster),
             readers: None,
+            shards: None,
             refused: Vec::new(),
             title: name,
             welcome: Box::new(|_| String::new()),
@@ -320,6 +323,7 @@ impl Application {
             read.config.is_ok().then_some(read.loader)
         };
         let program = loader.into_iter().fold(program, Program::configured);
+        let program = self.shards.clone().into_iter().fold(program, Program::sharded);
         Ok(self.readers.clone().into_iter().fold(program, Program::reading))
     }
 }

@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use catga::Environment;
+use catga::host::read_text;
 use hyper::StatusCode;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ServerError, ServerOptions, Servers, Status, log};
+use catga_cli::TOKEN_FILE;
 use catga_cli::client::{Call, Client};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -182,7 +184,18 @@ impl Server {
     /// # Cancel safety
     /// Cancel-safe.
     pub async fn status(&self) -> Option<Status> {
-        Status::of(self.address()).await
+        Status::with_token(self.address(), || self.admin_token()).await
+    }
+
+    /// The admin token of the process. A program with callers shows its status only to operators.
+    fn admin_token(&self) -> Option<String> {
+        let given = self.options.variables.iter().rfind(|(name, _)| *name == "ADMIN_TOKEN");
+        let token = match given {
+            Some((_, token)) => Some(token.clone()),
+            None => Environment::of_process().secret("ADMIN_TOKEN").ok()?,
+        };
+        let token = token.or_else(|| read_text(&self.options.dir.join(TOKEN_FILE)).ok())?;
+        Some(token.trim().to_owned())
     }
 
     /// Kills the process (SIGKILL) if it runs, and waits until it has exited.

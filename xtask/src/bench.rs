@@ -23,6 +23,9 @@ const OF_STARTS: &str = "start";
 /// The benchmark that includes the shipped order service.
 const OF_GROWTH: &str = "growth";
 
+/// The benchmark of the Conduit example.
+const OF_CONDUIT: &str = "conduit";
+
 /// The benchmark that has the allocator of the system.
 const OF_SEARCH: &str = "search";
 
@@ -34,13 +37,14 @@ const SERVICES: &str = "services";
 /// The program that calls Catga as a library.
 const INSIDE: &str = "catga-benches";
 
-/// The program that measures the shipped order service. It builds in a minute, since it does not contain Catga.
+/// The program that measures the shipped examples. It builds in a minute, since it does not contain Catga.
 const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 19] = [
     "race", "pgo", "local", "journal", "edge", "events", "growth", "start", "cluster", "failover",
-    "tables", "saga", "backends", "overload", "services", "adoption", "backups", "search",
+    "tables", "saga", "backends", "overload", "services", "adoption", "backups", "conduit",
+    "search",
 ];
 
 /// Options of `cargo xtask bench`.
@@ -72,7 +76,7 @@ impl Args {
 
     /// The programs that have the selected subjects.
     fn programs(&self) -> &'static [&'static str] {
-        if RACES.contains(&&*self.name) {
+        if RACES.contains(&&*self.name) || self.name == OF_CONDUIT {
             return &[OUTSIDE];
         }
         let wants =
@@ -235,6 +239,7 @@ mod tests {
         assert_eq!(programs(OF_GROWTH, Some("order-cluster")), [OUTSIDE]);
         assert_eq!(programs(OF_GROWTH, Some("catga")), [INSIDE]);
         assert_eq!(programs(OF_GROWTH, None), [OUTSIDE, INSIDE]);
+        assert_eq!(programs(OF_CONDUIT, None), [OUTSIDE]);
         assert_eq!(RACES.map(|race| programs(race, None)), [[OUTSIDE]; 2]);
     }
 

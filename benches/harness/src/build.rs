@@ -1,4 +1,4 @@
-//! Builds the order service, and runs cargo as it runs for a user.
+//! Builds the examples, and runs cargo as it runs for a user.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,12 +14,17 @@ const PACKAGE: &str = "order-cluster";
 /// The variable that names another clone to build, such as that of an earlier commit.
 const CLONE: &str = "CATGA_BENCH_CLONE";
 
-/// The variable that names builds of the order service, separated as in `PATH`.
+/// The variable that names builds of the measured example, separated as in `PATH`.
 const PROGRAMS: &str = "CATGA_BENCH_PROGRAMS";
 
 /// The builds of the order service that the environment names, or else that of [`release`].
 pub fn programs() -> Result<Vec<PathBuf>> {
-    let Some(named) = env::var_os(PROGRAMS) else { return Ok(vec![release()?]) };
+    programs_of(PACKAGE)
+}
+
+/// As [`programs`], for the example `package`.
+pub fn programs_of(package: &str) -> Result<Vec<PathBuf>> {
+    let Some(named) = env::var_os(PROGRAMS) else { return Ok(vec![release_of(package)?]) };
     let check = |program: PathBuf| {
         ensure!(program.is_file(), "{PROGRAMS} names `{}`, which is no file", program.display());
         Ok(std::path::absolute(program)?)
@@ -36,21 +41,25 @@ pub fn clone() -> Result<PathBuf> {
 
 /// Builds the order service in release mode in the `target` of its clone, and returns its path.
 pub fn release() -> Result<PathBuf> {
+    release_of(PACKAGE)
+}
+
+fn release_of(package: &str) -> Result<PathBuf> {
     let target = clone()?.join("target");
-    run(&mut release_in(&target)?)?;
-    Ok(target.join("release").join(PACKAGE))
+    run(&mut release_in(&target, package)?)?;
+    Ok(target.join("release").join(package))
 }
 
 /// As [`release`], in the empty directory `target`. Also returns what that took.
 pub fn cold(target: &Path) -> Result<(PathBuf, Figures)> {
     let crates = Some(crates(&clone()?, PACKAGE)?);
-    let took = build_time::measure(&mut release_in(target)?)?;
+    let took = build_time::measure(&mut release_in(target, PACKAGE)?)?;
     Ok((target.join("release").join(PACKAGE), Figures { crates, ..took }))
 }
 
-fn release_in(target: &Path) -> Result<Command> {
+fn release_in(target: &Path, package: &str) -> Result<Command> {
     let mut cargo = cargo(&clone()?);
-    cargo.args(["build", "--release", "--package", PACKAGE, "--target-dir"]).arg(target);
+    cargo.args(["build", "--release", "--package", package, "--target-dir"]).arg(target);
     Ok(cargo)
 }
 

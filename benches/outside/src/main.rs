@@ -1,12 +1,15 @@
-//! Measures the shipped order service from outside, as `cargo xtask bench` asks.
+//! Measures the shipped examples from outside, as `cargo xtask bench` asks.
 
 #![allow(clippy::print_stdout, reason = "a table on standard output is what a benchmark is for")]
 
+mod conduit;
 mod customers;
 mod growth;
 mod process;
 mod profile_guided;
 mod race;
+
+use std::path::PathBuf;
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -21,6 +24,8 @@ enum Bench {
     Pgo(Options),
     /// Memory, disk, starts and reads, up to ten million orders
     Growth(Options),
+    /// Pages of the Conduit example, with 10,000 and with 100,000 articles
+    Conduit(Options),
 }
 
 fn main() -> Result<()> {
@@ -30,9 +35,14 @@ fn main() -> Result<()> {
             let both = || Ok([vec![profile_guided::program()?], build::programs()?].concat());
             race::run("pgo", both, &options)
         }
-        Bench::Growth(options) => match &build::programs()?[..] {
-            [program] => growth::run(program, &options),
-            several => bail!("this benchmark measures one program, not {}", several.len()),
-        },
+        Bench::Growth(options) => growth::run(&only(&build::programs()?)?, &options),
+        Bench::Conduit(options) => conduit::run(&only(&build::programs_of("conduit")?)?, &options),
+    }
+}
+
+fn only(programs: &[PathBuf]) -> Result<PathBuf> {
+    match programs {
+        [program] => Ok(program.clone()),
+        several => bail!("this benchmark measures one program, not {}", several.len()),
     }
 }

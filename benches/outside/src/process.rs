@@ -1,4 +1,4 @@
-//! A node of the shipped order service, with its default settings.
+//! A node of a shipped example, with its default settings.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -32,6 +32,16 @@ impl NodeProcess {
         command.args(["--nodes", "1"]).env("BACKUP_DIR", dir.join("backups"));
         let [address] = free_addresses()?;
         Self::spawn(command, dir, 1, address)?.ready().await
+    }
+
+    /// Starts a node without peers, of another example than the order service.
+    pub(crate) async fn without_orders(program: &Path, dir: &Path) -> Result<Self> {
+        let mut command = Command::new(program);
+        command.args(["--nodes", "1"]);
+        let [address] = free_addresses()?;
+        let mut node = Self::spawn(command, dir, 1, address)?;
+        node.wait_for("/readyz", "200").await?;
+        Ok(node)
     }
 
     /// Starts the member with this number, counted from 1.

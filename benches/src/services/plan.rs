@@ -6,7 +6,7 @@ use anyhow::Result;
 use harness::{Figures, Goal, Options, Report};
 use tokio::runtime::Runtime;
 
-use super::{calls, client, copies, processes, steps};
+use super::{calls, client, copies, isolation, processes, steps};
 
 /// The callers of direct calls and of sagas.
 pub(super) const CLIENTS: usize = 64;
@@ -34,12 +34,13 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         notes: harness::busy().into_iter().collect(),
     };
     let in_processes = processes::measure(options, &mut report);
+    let in_virtual_time = isolation::measure(options, &mut report);
     // Only now, since the callers of frozen and killed nodes would fill the terminal with warnings.
     crate::start_log();
     let in_this_process = measure(options, &mut report);
     // A case that fails does not discard the results of the others.
     let published = report.publish();
-    in_processes.and(in_this_process).and(published)
+    in_processes.and(in_virtual_time).and(in_this_process).and(published)
 }
 
 /// Adds the selected cases whose nodes run in this process.

@@ -28,10 +28,16 @@ pub const PRINCIPAL: &str = "Catga-Principal";
 pub const TENANT: &str = "Catga-Tenant";
 /// Marks a job, and has the wall time before its first attempt, in milliseconds.
 pub const JOB_SINCE: &str = "Catga-Job-Since";
+/// Names the send or the step that a job is, and the position of the caller's journal. The callee records it.
+pub const SENDER: &str = "Catga-Sender";
 /// How many attempts at a job have failed, if any have.
 pub const FAILED_ATTEMPTS: &str = "Catga-Failed-Attempts";
 /// Makes the request of a job a withdrawal.
 pub const WITHDRAW: &str = "Catga-Withdraw";
+/// Marks a send that has expired. The callee withdraws it, unless it has run or has begun a saga.
+pub const EXPIRED: &str = "Catga-Expired";
+/// How long the handler of a job may take in this attempt, in milliseconds.
+pub const TIME_LIMIT: &str = "Catga-Time-Limit-Ms";
 /// Lets the callee answer a job as soon as its saga has begun.
 pub const NO_WAIT: &str = "Catga-No-Wait";
 /// As [`NO_WAIT`], for one request of a call that goes on to ask for the end of its saga.
@@ -52,6 +58,8 @@ pub const SAGA_KEY: &str = "Catga-Saga-Key";
 pub const STATUS: &str = "Catga-Status";
 /// Marks an answer that the callee has recorded under the key.
 pub const RECORDED: &str = "Catga-Recorded";
+/// The offset of the effect with which the callee has begun the saga of a job.
+pub const SAGA_BEGUN: &str = "Catga-Saga-Begun";
 /// Marks the answer of a job whose handler takes no `Tx`. It may have had an effect, whatever the answer is.
 pub const EXTERNAL: &str = "Catga-External";
 /// Marks the failure of a direct call whose handler had a side effect before it, such as another command.

@@ -13,9 +13,10 @@ pub use catga_http::HttpCalls;
 #[cfg(feature = "nats")]
 pub use catga_nats::{NatsCalls, NatsOptions};
 pub use catga_runtime::{
-    Export, Exports, HandedOver, Import, ImportHandle, Lost, LostStep, NoMessages, ShardAnswers,
-    Shards,
+    Export, Exports, HandedOver, Import, ImportHandle, Lost, LostBy, LostJob, LostStep, NoMessages,
+    ShardAnswers, Sharded, Shards,
 };
+pub use catga_runtime::{LeftBehind, ShardExport, ShardPage};
 
 #[doc(hidden)]
 pub use self::nats_by_variables::nats_by_variables;

@@ -6,4 +6,4 @@ pub use catga_runtime::{
     ParseCursorError, PastState, StateError, StateHistory,
 };
 #[doc(hidden)]
-pub use catga_runtime::{ExportedPage, ImportTarget};
+pub use catga_runtime::{ExportRange, ExportSource, ExportedPage, ImportTarget};

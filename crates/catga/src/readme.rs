@@ -59,4 +59,5 @@ pages! {
     RecipeOrderHistory: "docs/recipes/order-history.md",
     RecipeTenants: "docs/recipes/tenants.md",
     RecipeFindAPerson: "docs/recipes/find-a-person.md",
+    RecipeGrowToShards: "docs/recipes/grow-to-shards.md",
 }

@@ -1,5 +1,8 @@
 //! Resumes imports, hands a module over to one, and lists and forgets the applications that copy events.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
@@ -11,13 +14,16 @@ use crate::operator::{Target, encoded};
 use crate::output::{items, printable, quoted, table_of, text};
 use crate::{Done, OutputFormat, Program, backups};
 
+/// How long a list of losses may take. It reads the histories of both sides since a backup.
+const LIST_TIMEOUT: Duration = Duration::from_hours(1);
+
 /// The commands for imports.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum ImportsCommand {
-    /// Show the steps and the copied effects that an application has lost, such as by a restore.
+    /// Show the sends, steps and copied effects that this application or an imported one has lost by a restore.
     Lost {
-        /// The name of the import.
+        /// The name of the import, of one shard, or of all shards.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         application: String,
     },
@@ -60,17 +66,19 @@ pub(crate) async fn imports(program: &Program, command: ImportsCommand, target: 
     let path = |name: &str, end: &str| format!("/cluster/imports/{}/{end}", encoded(name));
     match command {
         ImportsCommand::Lost { application } => {
-            target.show(&path(&application, "lost"), &|lost| losses(&application, lost)).await
+            let mut operator = target.connect_with(LIST_TIMEOUT).await?;
+            let lost = operator.get(&path(&application, "lost")).await?;
+            target.output.write(&lost, || losses(&application, &lost))
         }
         ImportsCommand::Resume { application } => {
-            // Nothing lists the losses after the resume, whose response may not arrive.
+            let mut operator = target.connect_with(LIST_TIMEOUT).await?;
+            // Nothing counts the copied effects after the resume, whose response may not arrive.
             if target.output.format == OutputFormat::Text {
-                target
-                    .show(&path(&application, "lost"), &|lost| losses(&application, lost))
-                    .await?;
+                let lost = operator.get(&path(&application, "lost")).await?;
+                target.output.write(&lost, || losses(&application, &lost))?;
             }
             let call = Call::post(path(&application, "resume"), &());
-            let answer = target.connect().await?.request(call, StatusCode::OK).await?;
+            let answer = operator.request(call, StatusCode::OK).await?;
             let lost = answer.json().ok_or_else(|| rejection(&answer))?;
             target.output.write(&lost, || format!("the import of {application} is resumed"))
         }
@@ -120,6 +128,55 @@ fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) ->
 }
 
 fn losses(application: &str, lost: &Value) -> String {
+    let Some(jobs) = lost["jobs"].as_array() else { return lost_steps(application, lost) };
+    let mut lines = vec![
+        format!("what restores have broken in the calls with {application}, without direct calls:"),
+        format!("copied effects: {}", lost["copiedEffects"]),
+        format!("sends and steps: {}", jobs.len()),
+    ];
+    if !jobs.is_empty() {
+        lines.push(table_of_jobs(jobs));
+    }
+    let undecided = items(&lost["undecided"]);
+    if !undecided.is_empty() {
+        lines.push(
+            "steps that an open saga may still repeat; ask again when it has ended:".to_owned(),
+        );
+        lines.push(table_of_jobs(undecided));
+    }
+    for gap in items(&lost["gaps"]) {
+        lines.push(format!("INCOMPLETE: {}", printable(text(gap))));
+    }
+    lines.join("\n")
+}
+
+/// A table of lost jobs, with a block of rows for each restore.
+fn table_of_jobs(jobs: &[Value]) -> String {
+    let columns =
+        ["caller", "callee", "saga", "key", "principal", "job", "command", "at", "position"];
+    let mut restores: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    for job in jobs.iter().filter(|job| job.is_object()) {
+        let mut row = job.clone();
+        row["key"] = job["saga"]["key"].clone();
+        row["principal"] = job["saga"]["principal"].clone();
+        row["saga"] = job["saga"]["command"].clone();
+        row["job"] = Value::from(match job["send"].as_str() {
+            Some(name) => format!("send {name}"),
+            None if job["isCompensation"] == true => format!("compensation {}", job["step"]),
+            None => format!("step {}", job["step"]),
+        });
+        let side = text(&job["lostBy"]);
+        let lost_after = text(&job["lostAfter"]);
+        let heading = printable(&format!("lost by the {side}, after its position {lost_after}:"));
+        restores.entry(heading).or_default().push(row);
+    }
+    let blocks =
+        restores.iter().map(|(heading, rows)| format!("{heading}\n{}", table_of(rows, &columns)));
+    blocks.collect::<Vec<_>>().join("\n")
+}
+
+/// The list of a node with an earlier build.
+fn lost_steps(application: &str, lost: &Value) -> String {
     let steps = items(&lost["steps"]);
     let columns = ["command", "key", "principal", "step", "isCompensation", "at"];
     format!(

@@ -50,8 +50,9 @@ pub(crate) async fn make(target: &Target) -> Done {
         let (at, position) = (text(&made["at"]), text(&made["position"]));
         let (pieces, bytes) = (&made["pieces"], &made["bytes"]);
         let (new_pieces, new_bytes) = (&made["newPieces"], &made["newBytes"]);
+        let shard = made["shard"].as_str().map(|shard| format!("shard {shard}, ")).unwrap_or_default();
         format!(
-            "backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \
+            "{shard}backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \
              which {new_pieces} files, {new_bytes} bytes, are new\n{}",
             lacking_note(&made)
         )

@@ -1,5 +1,7 @@
 //! Imports and exports the events of a running node as JSON lines.
 
+mod for_shards;
+
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -17,12 +19,13 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncRead, ReadBuf};
 
+use self::for_shards::ShardChoice;
 use crate::client::Call;
 use crate::failure::CommandError;
 use crate::node::NodeApi;
 use crate::operator::Target;
 use crate::output::printable;
-use crate::{Done, progress};
+use crate::{Done, Program, progress};
 
 /// Longer than a node retries one batch.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(90);
@@ -45,12 +48,16 @@ pub struct ImportLines {
 /// The output of an export.
 #[derive(Debug, Args)]
 pub struct ExportLines {
-    /// The new file, such as `events.jsonl`.
+    /// The new file, such as `events.jsonl`. With `--for-shard all`, a new directory.
     #[arg(long, value_name = "FILE")]
     into: PathBuf,
     /// Write personal data as plain text, which an import needs. No erasure reaches the file.
     #[arg(long)]
     decrypt: bool,
+    /// Write only the events of this future shard, counted from 0, or with `all` a file for each. Also list what the
+    /// shards will lack. If that blocks the move, the exit code is 1. See docs/recipes/grow-to-shards.md.
+    #[arg(long, value_name = "NUMBER|all", value_parser = ShardChoice::parse)]
+    for_shard: Option<ShardChoice>,
     #[command(flatten)]
     pub(crate) target: Target,
 }
@@ -74,14 +81,20 @@ impl ImportLines {
         if let Some(zone) = &self.zone {
             import = import.zone(zone);
         }
-        let done = import.read(Blocking(input)).await;
-        let done = done.map_err(|it| CommandError::new(it.code().as_str(), it.message()))?;
+        let refused = |fault: Fault| CommandError::new(fault.code().as_str(), fault.message());
+        // Standard input and pipes can be read only once.
+        if self.file != Path::new("-") && self.file.is_file() {
+            let file =
+                File::open(&self.file).map_err(|error| cannot("read", &self.file, &error))?;
+            import.check(Blocking(Box::new(file))).await.map_err(refused)?;
+        }
+        let done = import.read(Blocking(input)).await.map_err(refused)?;
         self.target.output.write(&json!(done), || text(done))
     }
 }
 
 impl ExportLines {
-    pub(crate) async fn run(self) -> Done {
+    pub(crate) async fn run(self, program: &Program) -> Done {
         let failed = |error: io::Error| cannot("create", &self.into, &error);
         if self.into == Path::new("-") {
             let why = "an export needs a file, which gets its name only when it is complete";
@@ -90,8 +103,10 @@ impl ExportLines {
         if self.into.exists() {
             return Err(failed(io::ErrorKind::AlreadyExists.into()).into());
         }
-        // The file gets its name once it is complete. Only its owner can read it.
-        let mut file = NamedTempFile::new_in(self.into.with_file_name(".")).map_err(failed)?;
+        if let Some(choice) = self.for_shard {
+            return self.run_for_shards(program, choice).await;
+        }
+        let mut file = self.temporary_file()?;
         let (mut node, mut report) = (self.target.connect().await?, progress::in_intervals());
         let (mut range, mut events, mut left_out) = (Some(String::new()), 0, Vec::new());
         while let Some(query) = range {
@@ -113,20 +128,20 @@ impl ExportLines {
             }
         })
     }
+
+    /// A file beside `--into`, which gets its name once it is complete. Only its owner can read it.
+    fn temporary_file(&self) -> Result<NamedTempFile, CommandError> {
+        let created = NamedTempFile::new_in(self.into.with_file_name("."));
+        created.map_err(|error| cannot("create", &self.into, &error))
+    }
 }
 
 impl ImportTarget for NodeApi {
     fn submit(&mut self, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Fault>> {
         Box::pin(async {
             let call = Call::post_encoded("/cluster/history/import", batch);
-            let answer = self.request(call, StatusCode::OK).await.map_err(|error| {
-                let other = match error.code.as_str() {
-                    "unauthorized" => FaultCode::Denied,
-                    _ => FaultCode::InDoubt,
-                };
-                Fault::new(FaultCode::parse(&error.code).unwrap_or(other), error.detail)
-            })?;
-            Ok(answer.body.clone())
+            let answer = self.request(call, StatusCode::OK).await;
+            Ok(answer.map_err(|error| fault_of(error, FaultCode::InDoubt))?.body.clone())
         })
     }
 }
@@ -142,6 +157,12 @@ impl AsyncRead for Blocking {
     ) -> Poll<io::Result<()>> {
         Poll::Ready(self.0.read(buffer.initialize_unfilled()).map(|count| buffer.advance(count)))
     }
+}
+
+/// Converts the error of a request. `otherwise` is the code for an error that is no fault, such as a lost connection.
+fn fault_of(error: CommandError, otherwise: FaultCode) -> Fault {
+    let other = if error.code == "unauthorized" { FaultCode::Denied } else { otherwise };
+    Fault::new(FaultCode::parse(&error.code).unwrap_or(other), error.detail)
 }
 
 fn cannot(verb: &str, path: &Path, error: &io::Error) -> CommandError {

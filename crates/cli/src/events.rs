@@ -77,7 +77,7 @@ pub(crate) async fn run(program: &Program, command: EventsCommand) -> Done {
         }
         EventsCommand::Export(export) => export.run().await,
         EventsCommand::ImportLines(import) => import.run().await,
-        EventsCommand::ExportLines(export) => export.run().await,
+        EventsCommand::ExportLines(export) => export.run(program).await,
     }
 }
 

@@ -139,8 +139,10 @@ fn caller(of: &Value) -> Option<String> {
     let (job, principal) = (&of["job"], of["principal"].as_str());
     let Some(kind) = job["kind"].as_str() else { return principal.map(str::to_owned) };
     let name = job["name"].as_str().map(|name| format!(" ({name})")).unwrap_or_default();
+    let key = job["saga"]["key"].as_str().map(|key| format!(" with key {key}")).unwrap_or_default();
+    let sender = job["application"].as_str().map(|name| format!(" of {name}")).unwrap_or_default();
     let principal = principal.map(|it| format!(" on behalf of {it}")).unwrap_or_default();
-    Some(format!("{kind}{name}{principal}"))
+    Some(format!("{kind}{name}{key}{sender}{principal}"))
 }
 
 fn found(found: &Value) -> String {
@@ -161,7 +163,8 @@ fn found(found: &Value) -> String {
         parts.push(format!("The last event with this correlation id is at {position}."));
     }
     let all = if parts.is_empty() { "found nothing".to_owned() } else { parts.join("\n") };
-    all + search::progress(found).as_deref().unwrap_or(at_least(found))
+    let shard = found["shard"].as_str().map(|shard| format!("on shard {shard} only:\n"));
+    shard.unwrap_or_default() + &all + search::progress(found).as_deref().unwrap_or(at_least(found))
 }
 
 /// Joins the pages of a tree.

@@ -21,6 +21,7 @@ pub struct Program {
     pub(crate) cluster: Option<String>,
     pub(crate) readers: Option<EventReaders>,
     pub(crate) rehearser: Option<Rehearser>,
+    pub(crate) shards: Option<catga::applications::Shards>,
     pub(crate) loader: Option<catga::config::Loader>,
     command: clap::Command,
 }
@@ -63,7 +64,15 @@ impl Program {
     pub fn from_env() -> Self {
         let name = called_name().unwrap_or_else(|| "catga".to_owned());
         let command = Arguments::command();
-        Self { name, cluster: None, readers: None, rehearser: None, loader: None, command }
+        Self {
+            name,
+            cluster: None,
+            readers: None,
+            rehearser: None,
+            shards: None,
+            loader: None,
+            command,
+        }
     }
 
     /// Sets the types with which the program reads its events, for the command `events check`.
@@ -115,6 +124,14 @@ impl Program {
         builder: impl Fn() -> Builder<B, E, H> + Send + Sync + 'static,
     ) -> Self {
         self.rehearser = Some(Rehearser::new(builder));
+        self
+    }
+
+    /// Sets the shards among which `events export-lines --for-shard` divides the events. The nodes need not run as
+    /// these shards yet.
+    #[must_use]
+    pub fn sharded(mut self, shards: catga::applications::Shards) -> Self {
+        self.shards = Some(shards);
         self
     }
 

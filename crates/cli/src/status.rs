@@ -49,13 +49,24 @@ impl Status {
     /// # Cancel safety
     /// Cancel safe: the request only reads.
     pub async fn of(address: SocketAddr) -> Option<Self> {
+        Self::with_token(address, || operator_token().ok()?).await
+    }
+
+    /// As [`of`](Self::of), but a node that asks for a credential gets the admin token that `token` returns.
+    ///
+    /// # Cancel safety
+    /// Cancel safe: the request only reads.
+    pub async fn with_token(
+        address: SocketAddr,
+        token: impl FnOnce() -> Option<String>,
+    ) -> Option<Self> {
         let mut client = Client::new(vec![address]).timeout(STATUS_TIMEOUT);
         let call = Call::get("/cluster/status");
         let answer = client.send(&call).await.ok()?;
         if answer.status != StatusCode::UNAUTHORIZED {
             return answer.json();
         }
-        let call = call.header("authorization", format!("Bearer {}", operator_token().ok()??));
+        let call = call.header("authorization", format!("Bearer {}", token()?));
         client.send(&call).await.ok()?.json()
     }
 }
@@ -121,6 +132,9 @@ pub(crate) async fn show(at: &str, output: Output) -> Done {
     output.write(&json!({ "status": json, "health": health, "cluster": cluster }), || {
         let mut table = table(&["node", &status.node_id]);
         let available = status.members.iter().filter(|member| member.status == "available").count();
+        if let Some(shard) = json["shard"].as_str() {
+            table.add_row(["shard", shard]);
+        }
         table.add_row(["address", &api.at]);
         table.add_row(["role", text(&json["status"])]);
         table.add_row(["leader", status.leader_id.as_deref().unwrap_or("none")]);

@@ -18,7 +18,7 @@ pub type Answer<R, E = NoError> = Result<R, Failure<E>>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure<E> {
     /// A rejection: the error of the domain. It is recorded, so that a retry gets it again. Transient rejections
-    /// and `Forbidden` to a caller are not recorded.
+    /// are not recorded, nor are `Forbidden` and `Unauthenticated` to a caller.
     Domain(E),
     /// A fault of the framework or of a dependency of the handler. It is never recorded.
     Fault(Fault),
@@ -171,6 +171,19 @@ pub enum RejectionKind {
     Forbidden,
     /// A dependency is unavailable (HTTP 503).
     Unavailable,
+    /// The caller has not proved who it is, as with a wrong password (HTTP 401). Like `Forbidden`, the rejection of a
+    /// call is not recorded.
+    Unauthenticated,
+    /// The request is well-formed, but a value in it is not acceptable, such as a name that is taken (HTTP 422).
+    Unprocessable,
+}
+
+impl RejectionKind {
+    /// True if the rejection depends on the caller's credential, which a retry of the same command may change.
+    #[doc(hidden)]
+    pub fn is_about_caller(self) -> bool {
+        matches!(self, Self::Forbidden | Self::Unauthenticated)
+    }
 }
 
 /// The error of a message whose handler never rejects it. It has no values.

@@ -59,6 +59,19 @@ pub struct Context {
     /// How many attempts at the delivery, message, send or step have failed before this one.
     #[doc(hidden)]
     pub failed_attempts: u32,
+    /// Set if the command is a send or a step of another application. No nested call inherits it.
+    #[doc(hidden)]
+    pub receipt: Option<Arc<ReceiptRecord>>,
+}
+
+/// The record by which the effect of a command names the send or the step of another application that it answers. Only
+/// the runtime knows its format.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReceiptRecord {
+    /// The key of the record.
+    pub key: crate::StreamName,
+    /// Its value.
+    pub value: bytes::Bytes,
 }
 
 impl Context {

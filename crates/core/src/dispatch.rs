@@ -86,6 +86,7 @@ pub static NO_CONTEXT: Context = Context {
     deadline: None,
     after: None,
     job: JobHandle::NONE,
+    receipt: None,
 };
 
 /// Runs handlers without a [`Tx`](crate::Tx) on this node, in the caller's task.

@@ -9,7 +9,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use uuid::Uuid;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 
-use crate::Offset;
+use crate::{Fault, Offset};
+
+/// Says whether a generated id may be used. If not, another one is drawn. A shard takes only the ids that belong to it.
+pub type IdCheck = dyn Fn(Uuid) -> Result<bool, Fault> + Send + Sync;
 
 /// Identifies the session of one start of a node by the offset of the effect that opened it.
 ///

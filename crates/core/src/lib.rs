@@ -49,7 +49,7 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{HandlerScope, JobHandle, ViewSet, ViewsReadBy};
+pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,
@@ -72,6 +72,8 @@ pub use format::{
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 #[doc(hidden)]
 pub use hash_key::HashKey;
+#[doc(hidden)]
+pub use id::IdCheck;
 pub use id::{
     MessageId, NodeName, ParseTimestampError, SessionId, Timestamp, derive_uuid, payload_hash,
 };
@@ -89,8 +91,8 @@ pub use message::{
 #[doc(inline)]
 pub use page::{Page, Paged};
 pub use personal::{
-    CipherError, Decryption, Person, PersonCipher, Personal, PersonalForm, blind_index_id,
-    is_of_blind_index, person_id, person_record, split_shard_mark,
+    CipherError, Decryption, Person, PersonCipher, Personal, PersonalForm, add_shard_mark,
+    blind_index_id, is_of_blind_index, person_id, person_record, split_shard_mark,
 };
 pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{
@@ -105,7 +107,7 @@ pub use service::{
     SubscriberError,
 };
 #[doc(hidden)]
-pub use stream::{KeyKind, KindOf, NotAKey};
+pub use stream::{KeyKind, KindOf, NotAKey, key_text};
 pub use stream::{Stream, StreamKey, StreamName, Tag};
 #[cfg(feature = "conformance")]
 pub use table::conformance;

@@ -41,7 +41,8 @@ pub struct Page {
     pub limit: usize,
 }
 
-/// One page of a list. Over HTTP, the response links to the next one by `Link: <…>; rel="next"`.
+/// One page of a list. Over HTTP, the response links to the next one by `Link: <…>; rel="next"`, unless that link
+/// is very long.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paged<T> {
     /// The items, in order.
@@ -61,6 +62,9 @@ impl Default for Page {
 impl Page {
     /// Takes the page from `rest`, the ordered items that follow [`after`](Self::after). It reads one extra item to
     /// detect whether there is another page. `cursor` returns the `after` value for an item.
+    ///
+    /// Use it for items in memory. For SQL, use [`Table::page`](crate::Table::page): rows that a `limit` has cut off
+    /// would look like the end of the list here.
     pub fn of<T, C: ToString>(
         &self,
         rest: impl IntoIterator<Item = T>,
@@ -68,8 +72,11 @@ impl Page {
     ) -> Paged<T> {
         let mut rest = rest.into_iter();
         let items: Vec<_> = rest.by_ref().take(self.limit.clamp(1, LIMIT_MAX)).collect();
-        let last = items.last().filter(|_| rest.next().is_some());
-        Paged { next: last.map(|last| cursor(last).to_string()), items }
+        let next = match items.last() {
+            Some(last) if rest.next().is_some() => Some(cursor(last).to_string()),
+            _ => None,
+        };
+        Paged { items, next }
     }
 }
 

@@ -16,7 +16,7 @@ use bytes::Bytes;
 pub use self::cipher::{CipherError, Person, PersonCipher};
 pub use self::decryption::{Decryption, PersonalForm};
 use self::id::PersonId;
-pub use self::shard_mark::split_shard_mark;
+pub use self::shard_mark::{add_shard_mark, split_shard_mark};
 use crate::{StreamKey, StreamName};
 
 /// The category of the records that hold people's keys, and of the events about people.

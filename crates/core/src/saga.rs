@@ -196,21 +196,15 @@ impl<F: Format> Saga<F> {
     /// An id derived from the saga's key, the number of its run, `name`, and a salt that differs between journals. It
     /// is the same in every attempt, on every node and in every release. It is not secret.
     ///
+    /// On hashed shards, the id is a key of the saga's shard, unless that shard began with an earlier build.
+    ///
     /// ```
     /// # fn example(saga: &catga::Saga, line: u32) {
     /// let label: catga::Uuid = saga.id(&("label", line));
     /// # }
     /// ```
     pub fn id<T: From<Uuid>>(&self, name: &(impl StreamKey + ?Sized)) -> T {
-        let SagaInfo { stream, run, .. } = &self.link.info;
-        let name = StreamName::new(stream.as_str(), name);
-        let mut hash = xxh3_128_with_seed(name.as_str().as_bytes(), *run);
-        let mut state = self.link.lock();
-        if state.id_salt != 0 {
-            hash = xxh3_128_with_seed(&hash.to_be_bytes(), state.id_salt);
-        }
-        state.note_id(name);
-        uuid::Builder::from_custom_bytes(hash.to_be_bytes()).into_uuid().into()
+        derive_id(&self.link, StreamName::new(self.link.info.stream.as_str(), name)).into()
     }
 
     /// The wall time of the latest result, or of the start of the run.
@@ -226,6 +220,27 @@ impl<F: Format> Saga<F> {
     /// The context of the call that began the saga: principal, tenant, correlation, trace.
     pub fn context(&self) -> &Context {
         &self.link.info.context
+    }
+}
+
+/// The id with the full `name`. External systems store these ids, so the derivation must never change.
+fn derive_id(link: &Link, name: StreamName) -> Uuid {
+    let mut hash = xxh3_128_with_seed(name.as_str().as_bytes(), link.info.run);
+    let mut state = link.lock();
+    if state.id_salt != 0 {
+        hash = xxh3_128_with_seed(&hash.to_be_bytes(), state.id_salt);
+    }
+    state.note_id(name);
+    loop {
+        let id = uuid::Builder::from_custom_bytes(hash.to_be_bytes()).into_uuid();
+        match state.id_check.as_ref().map_or(Ok(true), |check| check(id)) {
+            Ok(true) => return id,
+            Ok(false) => hash = xxh3_128_with_seed(&hash.to_be_bytes(), 0),
+            Err(fault) => {
+                state.violate(fault.message().to_owned());
+                return id;
+            }
+        }
     }
 }
 

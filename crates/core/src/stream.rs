@@ -133,7 +133,7 @@ impl StreamName {
 }
 
 /// Reverses the escaping of a key that has one part.
-pub(crate) fn key_text(stored: &str) -> Cow<'_, str> {
+pub fn key_text(stored: &str) -> Cow<'_, str> {
     match stored.contains('%') && !stored.contains('/') {
         true => stored.replace("%2F", "/").replace("%25", "%").into(),
         false => stored.into(),

@@ -5,6 +5,8 @@
 pub mod conformance;
 mod copies;
 
+mod json;
+mod paging;
 mod params;
 mod read;
 mod rows;
@@ -19,6 +21,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 
 pub use self::copies::TableCopies;
+use self::paging::{PageQuery, foreign_cursor};
 pub use self::params::SqlParams;
 pub use self::read::{ReadRowError, RowSet};
 pub use self::rows::{Rows, Statement};
@@ -28,7 +31,8 @@ pub use self::store::{
 };
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
-    CallSite, EventVisitor, Fault, FaultCode, FoldError, Quarantined, RecordedEvent, ViewSet,
+    CallSite, EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent,
+    ViewSet,
 };
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.
@@ -160,8 +164,12 @@ impl<T: TableProjection> Table<T> {
     ///
     /// `R` is a type whose fields are named as the columns, a tuple, or the value of a single column. `$1` in
     /// `sql` is the first of `params`, which is a tuple. A result has at most 10,000 rows and 16 MiB: use
-    /// `limit` for more. SQLite's booleans are 0 and 1, which a `bool` accepts unless its type has
-    /// `#[serde(flatten)]` or `untagged`.
+    /// [`page`](Self::page) for more.
+    ///
+    /// A field can be a list, a set, a map or a struct if its column is JSON, as from `json_group_array`, `json_agg`
+    /// or `json_object`, or an array of PostgreSQL. A `bool` accepts SQLite's 0 and 1. Both also hold within JSON. In
+    /// a part with `#[serde(flatten)]`, they hold only for whole columns. A `String` gets a text unchanged, also if
+    /// that is JSON.
     ///
     /// The rows are at least as new as the position that the caller of the service has seen.
     ///
@@ -176,7 +184,7 @@ impl<T: TableProjection> Table<T> {
         sql: &str,
         params: impl SqlParams,
     ) -> Result<Vec<R>, Fault> {
-        let query = TableQuery { sql: sql.into(), params: params.into_values(), first: false };
+        let query = TableQuery::new(sql, params.into_values());
         self.query(query).await?.read().map_err(|error| self.unreadable(sql, &error))
     }
 
@@ -192,15 +200,74 @@ impl<T: TableProjection> Table<T> {
         sql: &str,
         params: impl SqlParams,
     ) -> Result<Option<R>, Fault> {
-        let query = TableQuery { sql: sql.into(), params: params.into_values(), first: true };
+        let query = TableQuery { first: true, ..TableQuery::new(sql, params.into_values()) };
         let rows = self.query(query).await?.read();
         rows.map(|rows| rows.into_iter().next()).map_err(|error| self.unreadable(sql, &error))
+    }
+
+    /// Returns one page of the rows of a query, each as an `R`. See [`rows`](Self::rows).
+    ///
+    /// `sql` ends with an `order by` of columns that it selects, and has no `limit`. Each may have a `collate`. The
+    /// last of these columns should be unique. With an SQL index on the columns of the `where` and of the order, a late
+    /// page costs as much as an early one.
+    ///
+    /// ```
+    /// # use catga_core::{Fault, Page, Paged, Table, TableProjection, Timestamp};
+    /// #[derive(serde::Deserialize)]
+    /// struct Order {
+    ///     id: u32,
+    ///     at: Timestamp,
+    /// }
+    ///
+    /// # async fn demo<Orders: TableProjection>(orders: &Table<Orders>, page: &Page) -> Result<(), Fault> {
+    /// let sql = "select id, at from orders where customer = $1 order by at desc, id desc";
+    /// let newest: Paged<Order> = orders.page(sql, ("ann",), page).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// The reply has a `next` exactly if more rows follow. That cursor has the sort values of the last row, so it works
+    /// on any node, and inserts and deletes do not shift the next page. A client can read these values. A page ends
+    /// early rather than exceed 16 MiB, separate rows with equal sort values, or have a very long cursor.
+    ///
+    /// # Errors
+    /// An [invalid message](Fault::invalid) if `page.after` is no cursor of this query with these `params`; only times
+    /// may differ. An internal fault if `sql` has no such order, or more rows than `page.limit` have equal sort values.
+    /// Otherwise as for [`rows`](Self::rows).
+    ///
+    /// # Cancel safety
+    /// Dropping the future ends the query.
+    pub async fn page<R: DeserializeOwned>(
+        &self,
+        sql: &str,
+        params: impl SqlParams,
+        page: &Page,
+    ) -> Result<Paged<R>, Fault> {
+        let query = PageQuery::new(T::NAME, T::VERSION, sql, params.into_values(), page)?;
+        let mut rows = self.rows_of_page(&query).await?;
+        let next = query.cut(&mut rows)?;
+        let items = rows.read().map_err(|error| self.unreadable(sql, &error))?;
+        Ok(Paged { items, next })
     }
 
     /// Why the table no longer follows the journal, as after too many dead letters. The rows of the events
     /// before that can be read with [`even_if_stopped`](Self::even_if_stopped).
     pub fn stopped(&self) -> Option<&Quarantined> {
         self.reader.stopped()
+    }
+
+    async fn rows_of_page(&self, query: &PageQuery<'_>) -> Result<RowSet, Fault> {
+        let fault = match self.query(query.for_rows()).await {
+            Err(fault) if fault.code() == FaultCode::Internal => fault,
+            result => return result,
+        };
+        // A client may have made a cursor whose values do not fit the types of the columns.
+        let Some((with_cursor, with_nulls)) = query.cursor_checks() else { return Err(fault) };
+        let is_rejected = self.query(with_cursor).await.is_err();
+        if is_rejected && self.query(with_nulls).await.is_ok() {
+            return Err(foreign_cursor());
+        }
+        Err(fault)
     }
 
     async fn query(&self, query: TableQuery) -> Result<RowSet, Fault> {

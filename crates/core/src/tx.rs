@@ -4,6 +4,7 @@
 mod due;
 mod ending;
 mod folded;
+mod ids;
 mod index;
 mod loaded;
 mod opened;
@@ -15,10 +16,8 @@ mod source;
 mod staged;
 
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use uuid::Uuid;
 
 pub use self::due::Due;
 pub use self::ending::StagedBoundary;
@@ -34,12 +33,12 @@ pub use self::source::{
 };
 use self::staged::ExpectedStream;
 pub use self::staged::Staged;
-use crate::id::{delivery_id, uuid_at};
+use crate::id::delivery_id;
 use crate::stream::KeyCheck;
 use crate::{
     Aggregate, Condition, Context, Event, EventIdentity, EventMeta, Fault, FaultCode, FoldError,
-    Folds, HashKey, MessageId, NewEvent, Offset, Position, RecordedEvent, Stream, StreamEvent,
-    StreamKey, StreamName, Tag, Timestamp, derive_uuid, read_back,
+    Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position, RecordedEvent, Stream,
+    StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -52,6 +51,8 @@ pub struct Tx {
     ids: AtomicU64,
     /// None in the tests of handlers, and for an event that is older than the secret of its journal.
     id_key: Option<HashKey>,
+    /// None unless the application is a shard.
+    id_check: Option<Arc<IdCheck>>,
 }
 
 /// Keep it below 1 KiB: glibc takes several times as long for larger allocations.
@@ -101,16 +102,7 @@ impl Tx {
 
     #[inline]
     fn of(shared: TxState) -> Self {
-        Self { shared: Arc::new(shared), ids: AtomicU64::new(0), id_key: None }
-    }
-
-    /// Makes the ids of this transaction depend on a secret. Each attempt must get the same key.
-    #[doc(hidden)]
-    #[inline]
-    #[must_use]
-    pub fn with_id_key(mut self, key: Option<HashKey>) -> Self {
-        self.id_key = key;
-        self
+        Self { shared: Arc::new(shared), ids: AtomicU64::new(0), id_key: None, id_check: None }
     }
 
     /// The command's id, the same for every attempt. In a delivery it identifies the delivery on every node;
@@ -128,23 +120,6 @@ impl Tx {
     /// The context of the call: principal, tenant, correlation, trace.
     pub fn context(&self) -> &Context {
         &self.shared.context
-    }
-
-    /// Generates an id. The n-th call returns the same id in every attempt.
-    ///
-    /// It is a UUID of version 7: the time [`now`](Self::now), and 74 bits that no caller can predict. Make tokens in
-    /// commands: the ids of a subscriber must survive a restore, so the owner of a backup can compute them.
-    pub fn new_id<T: From<Uuid>>(&self) -> T {
-        self.next_uuid().into()
-    }
-
-    fn next_uuid(&self) -> Uuid {
-        let TxState { incarnation, message_id, now, .. } = *self.shared;
-        let counter = self.ids.fetch_add(1, Ordering::Relaxed);
-        let Some(key) = self.id_key else {
-            return derive_uuid(incarnation, message_id, counter, now);
-        };
-        uuid_at(now, key.hash([incarnation, message_id.session.0, message_id.sequence, counter]))
     }
 
     /// Records `event` as the first of a new stream and returns the aggregate.

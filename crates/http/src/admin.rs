@@ -143,6 +143,11 @@ pub(crate) fn unreserved_operations(
     operations
 }
 
+/// The paths of the routes that the program can shadow.
+pub(crate) fn unreserved_paths() -> Vec<&'static str> {
+    each(UNRESERVED).iter().map(|(operation, _)| operation.path).collect()
+}
+
 /// The first segments of the unreserved paths.
 pub(crate) fn unreserved_roots() -> VecSet<&'static str> {
     each(UNRESERVED).iter().filter_map(|(operation, _)| operation.path.split('/').nth(1)).collect()

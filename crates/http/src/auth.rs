@@ -13,3 +13,4 @@ pub(crate) mod principal;
 pub(crate) mod rates;
 pub(crate) mod shard_access;
 pub(crate) mod shared_keys;
+pub(crate) mod slots;

@@ -29,7 +29,8 @@
 //! `#[serde(deny_unknown_fields)]` is rejected for any of them.
 //!
 //! A response has `Catga-Visible: false` if the views of this node do not show its effect yet. Every error
-//! is a problem document (RFC 9457); `docs/reference/faults.md` explains each one.
+//! is a problem document (RFC 9457), unless the program has a [body of its own](Routes::error_body);
+//! `docs/reference/faults.md` explains each one.
 //!
 //! A saga that has not answered within the wait gives 202 and a `Location`, where its caller gets the answer.
 //!
@@ -75,7 +76,10 @@ pub use response::location::path_segment;
 pub use response::page::{Page, Paged};
 pub use response::problem::Problem;
 pub use routes::Routes;
-pub use routes::route::{Route, delete, get, patch, post, post_query, put};
+pub use routes::route::{Routable, Route, delete, get, patch, post, post_query, put};
+pub use schema::reply_schema::ReplySchema;
+#[doc(hidden)]
+pub use schema::reply_schema::{Composed, Derived, SchemaSource};
 pub use server::configured::setting_faults;
 pub use server::from_env::{backups_from_env, backups_from_variables, check_environment};
 #[allow(deprecated, reason = "programs may still use the old name")]

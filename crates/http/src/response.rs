@@ -1,5 +1,6 @@
 //! Turns answers and faults into responses: replies, problem documents, pages and streams.
 
+pub(crate) mod error_style;
 pub(crate) mod etag;
 pub(crate) mod event_json;
 pub(crate) mod location;

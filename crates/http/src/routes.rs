@@ -4,6 +4,7 @@ mod assembly;
 mod callers;
 mod drain_gate;
 mod endpoint;
+mod errors;
 mod event_route;
 mod events;
 mod exports;
@@ -17,6 +18,7 @@ mod settings;
 pub(crate) mod streams;
 mod swagger;
 mod tenant_field;
+mod total_limits;
 
 use std::convert::Infallible;
 use std::fmt;
@@ -35,17 +37,18 @@ use utoipa::ToSchema;
 
 pub(crate) use self::assembly::{Assembly, Routers};
 use self::callers::AccessOptions;
+use self::errors::ErrorOptions;
 use self::events::EventsOperation;
 use self::exports::MountExports;
 pub(crate) use self::merging::merged;
+use self::route::reply_source;
 pub(crate) use self::settings::RouteSettings;
-use crate::Route;
-use crate::ShardAccess;
 use crate::admin::Aggregates;
 use crate::auth::access::Audience;
 use crate::auth::principal::PrincipalReader;
 use crate::openapi::operation::Operation;
 use crate::routes::endpoint::Exchanges;
+use crate::{ReplySchema, Routable, Route, ShardAccess};
 
 /// The HTTP interface of a service: which message is served at which path.
 ///
@@ -81,6 +84,7 @@ pub struct Routes {
     /// The innermost first.
     layers: Vec<ApplyLayer>,
     access: AccessOptions,
+    errors: ErrorOptions,
     /// The fields that the caller's tenant fills, in each message that has one.
     tenant_fields: Vec<String>,
     aggregates: Aggregates,
@@ -112,6 +116,7 @@ impl Routes {
             fallback: None,
             layers: Vec::new(),
             access: AccessOptions::default(),
+            errors: ErrorOptions::default(),
             tenant_fields: Vec::new(),
             aggregates: Aggregates::default(),
             principal: None,
@@ -126,13 +131,17 @@ impl Routes {
         self
     }
 
-    /// Serves a message at a path.
-    pub fn route<M>(mut self, path: &str, route: Route<M>) -> Self
-    where
-        M: catga_core::Request + ToSchema,
-        M::Reply: ToSchema,
-    {
-        let operation = Operation::of::<M>(path, &route.options);
+    /// Serves a message at a path. `route` is a [`Route`], such as `get::<GetOrder>()`.
+    ///
+    /// The message needs `ToSchema`. So do your own types in [its reply](ReplySchema).
+    pub fn route<M: catga_core::Request + ToSchema>(
+        mut self,
+        path: &str,
+        route: impl Routable<M, Reply: ReplySchema<impl Sized>>,
+    ) -> Self {
+        let reply = reply_source(&route);
+        let route: Route<M> = route.into();
+        let operation = Operation::of::<M>(path, &route.options, reply);
         self.routes.push(ErasedRoute { operation, exchanges: Box::new(route.typed) });
         self
     }

@@ -2,4 +2,5 @@
 
 pub(crate) mod built_in;
 pub(crate) mod json;
+pub(crate) mod reply_schema;
 pub(crate) mod type_schema;

@@ -3,10 +3,12 @@
 #[path = "http/openapi/awkward.rs"]
 mod awkward;
 
+use axum::http::StatusCode;
 use catga::prelude::*;
-use catga_http::Server;
+use catga_http::{Routes, Server, post};
 use catga_servers::ApiCheck;
 use catga_testkit::Wait;
+use utoipa::ToSchema;
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "order.created", stream = Order, key = order_id)]
@@ -26,6 +28,48 @@ impl Order {
 async fn the_validator_and_schemathesis_agree_with_awkward_types() {
     let node = Catga::builder().service(|_| awkward::Echo).start().await.expect("it starts");
     let routes = awkward::routes().events::<Order>("/orders/{orderId}/events");
+    check_api(node, routes).await;
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "user.rename", error = UserError)]
+struct Rename {
+    name: String,
+    age: u8,
+}
+
+#[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
+enum UserError {
+    #[error("children have no account")]
+    #[rejection(kind = Unprocessable)]
+    Child,
+}
+
+struct Users;
+
+#[service]
+impl Users {
+    async fn rename(&self, cmd: Rename) -> Answer<(), UserError> {
+        if cmd.age < 18 { Err(UserError::Child.into()) } else { Ok(()) }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct Errors {
+    errors: Vec<String>,
+}
+
+#[tokio::test]
+async fn the_validator_and_schemathesis_agree_with_the_programs_own_errors() {
+    let node = Catga::builder().service(|_| Users).start().await.expect("it starts");
+    let routes = Routes::new("Users")
+        .route("/name", post::<Rename>())
+        .error_body(|problem| Errors { errors: problem.messages() })
+        .invalid_status(StatusCode::UNPROCESSABLE_ENTITY);
+    check_api(node, routes).await;
+}
+
+async fn check_api(node: Node, routes: Routes) {
     let server = Server::new(node.clone(), routes)
         .listen(([127, 0, 0, 1], 0).into())
         .drain_on(std::future::pending());

@@ -11,7 +11,15 @@ use crate::syntax::options::{Options, stored_name, word};
 /// The attribute, and its former name.
 const ATTRIBUTES: [&str; 2] = ["rejection", "refusal"];
 
-const KINDS: &[&str] = &["Conflict", "NotFound", "Invalid", "Forbidden", "Unavailable"];
+const KINDS: &[&str] = &[
+    "Conflict",
+    "NotFound",
+    "Invalid",
+    "Unprocessable",
+    "Unauthenticated",
+    "Forbidden",
+    "Unavailable",
+];
 
 /// The options of a variant or of the struct.
 struct Rejection {

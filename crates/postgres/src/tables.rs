@@ -5,6 +5,7 @@ pub(crate) mod store;
 pub(crate) mod value_error;
 pub(crate) mod values;
 
+mod array;
 mod block;
 mod numeric;
 mod outside_writes;

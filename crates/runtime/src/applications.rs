@@ -15,6 +15,7 @@
 //!   other applications.
 //! - [`copies`] copies events from an export into the journal of an importer.
 //! - [`shards`] runs one program as several applications that import each other.
+//! - [`shard_export`] divides the events of one application among future shards.
 //! - [`module_move`] moves a module with its data into an application of its own.
 //! - [`metrics`] publishes call counts, and how far the copying of events lags behind.
 //! - [`part`] stops the exports when the node shuts down.
@@ -25,6 +26,7 @@ pub(crate) mod imports;
 mod metrics;
 pub(crate) mod module_move;
 mod part;
+pub(crate) mod shard_export;
 pub(crate) mod shards;
 
 use std::any::TypeId;
@@ -40,6 +42,7 @@ pub(crate) use self::imports::dispatch::{Callee, ImportDispatch, is_command, pas
 pub use self::imports::handle::ImportHandle;
 pub(crate) use self::imports::import::{CheckedImport, ImportOptions, bad_import};
 pub use self::imports::import::{Import, NoMessages};
+pub use self::imports::lost_jobs::{LostBy, LostJob};
 pub use self::imports::resume::Lost;
 pub(crate) use self::metrics::ApplicationMetrics;
 use self::shards::OwnShard;

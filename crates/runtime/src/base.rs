@@ -13,7 +13,7 @@
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
 //! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
-//! | streams of other applications and shards | [`copied_streams`], [`placement`] |
+//! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
 //! | encodings and files | [`payload_json`], [`typed_json`], [`hex`], [`named_files`] |
 
 pub(crate) mod context;
@@ -42,6 +42,7 @@ pub(crate) mod placement;
 pub(crate) mod race;
 pub(crate) mod retry_hints;
 pub(crate) mod search_text;
+pub(crate) mod shard_rule;
 pub(crate) mod stamp;
 pub(crate) mod start_error;
 pub(crate) mod status;

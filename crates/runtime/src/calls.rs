@@ -12,6 +12,7 @@
 //! - [`job`] makes one attempt at a job, and [`saga_polls`] sends a direct command that may begin a slow saga.
 //! - [`import_record`] is what the journal remembers about a callee. [`origin`] checks, before the first call, that no
 //!   job would be lost or run twice because a module has moved between the two applications.
+//! - A [`receipt`] records on each side which job has run, for the comparison after a restore.
 //! - [`span`] traces a call.
 
 pub(crate) mod answer;
@@ -26,6 +27,7 @@ mod job;
 mod link;
 pub(crate) mod origin;
 mod permits;
+pub(crate) mod receipt;
 pub(crate) mod request;
 pub(crate) mod saga_polls;
 mod seen_position;
@@ -47,6 +49,7 @@ use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::catalog::Catalog;
 use crate::scheduler::Scheduler;
+use crate::scheduler::gate::{Callee, Need};
 
 /// What a node needs in order to call other applications.
 pub(crate) struct Calls {
@@ -85,6 +88,11 @@ impl Links {
         let copied_types = || self.0.iter().flat_map(|link| &link.copied);
         names.retain(|name| !copied_types().any(|names_of_type| names_of_type.contains(name)));
         names
+    }
+
+    /// `application` as the callee of a job with this `need`; `None` if this release has no such import.
+    pub(crate) fn callee(&self, application: &str, need: Need) -> Option<Callee> {
+        Some(Callee { gate: Arc::clone(&self.get(application).ok()?.gate), need })
     }
 
     /// The link to `application`, or the text of an error if this release has no such import.

@@ -27,9 +27,12 @@ mod subscribers;
 mod views;
 
 pub use applications::module_move::HandedOver;
-pub use applications::shards::{ShardAnswers, Shards};
+#[doc(hidden)]
+pub use applications::shard_export::{ExportRange, ExportSource};
+pub use applications::shard_export::{ShardExport, ShardPage};
+pub use applications::shards::{ShardAnswers, Sharded, Shards};
 pub use applications::{
-    APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, NoMessages,
+    APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, LostBy, LostJob, NoMessages,
 };
 #[doc(hidden)]
 pub use base::dead_letter::DeadLetter;
@@ -60,6 +63,7 @@ pub use command::admission::check_key_retention;
 pub use command::forward::question::Unanswered;
 pub use command::pause_gate::Pausable;
 pub use command::people::{BlindIndex, People};
+pub use history::event_lines::left_behind::LeftBehind;
 pub use history::event_lines::{EventExport, EventImport, ImportProgress};
 #[doc(hidden)]
 pub use history::event_lines::{ExportedPage, ImportTarget};
@@ -78,7 +82,7 @@ pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};
 pub use node::builder::{Builder, Module, Wiring};
 pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
 #[doc(hidden)]
-pub use node::causation::{Actor, Trail, Trails};
+pub use node::causation::{Actor, JobSender, Trail, Trails};
 pub use node::cluster_changes::ClusterChanges;
 pub use node::cluster_view::ClusterView;
 pub use node::health::Health;

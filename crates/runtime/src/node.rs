@@ -18,6 +18,7 @@
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
 //! - [`subscribers`] manages subscribers, [`letters`] manages dead letters, and [`pauses`] pauses background work.
 //! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
+//! - [`unexported`] counts what an export of events leaves behind.
 //!
 //! What the HTTP server and the peers use:
 //! - [`serving`] passes the listener and the signal handler to the server.
@@ -53,6 +54,7 @@ mod serving;
 mod shutdown;
 mod start;
 mod subscribers;
+pub(crate) mod unexported;
 
 use std::any::TypeId;
 use std::collections::HashMap;
@@ -238,6 +240,21 @@ impl Node {
     /// The position up to which this node has applied the journal.
     pub fn position(&self) -> Position {
         self.0.context.position(self.0.context.journal.applied().get())
+    }
+
+    /// Waits until this node has applied everything that any node has acknowledged before this call. The next read of
+    /// [`States`](crate::States) is then linearizable, also outside a query: an authenticator finds a session that
+    /// another node has just begun. In a cluster, it costs a round trip to the leader.
+    ///
+    /// It does not wait for projections and tables. To read those, ask a linearizable query.
+    ///
+    /// # Errors
+    /// When no leader confirms that within `limits.deadline`, or the node is shutting down.
+    ///
+    /// # Cancel safety
+    /// Cancel-safe.
+    pub async fn catch_up(&self) -> Result<(), Fault> {
+        self.0.context.current_journal().await.map(drop)
     }
 
     /// The name of the node (`NODE_ID`).

@@ -61,7 +61,7 @@ pub(crate) use self::records::id::{PREFIX, SagaId};
 pub(crate) use self::records::record::SagaRecord;
 pub use self::records::record::SagaState;
 pub use self::records::remote_step::LostStep;
-pub(crate) use self::records::remote_step::lost_steps;
+pub(crate) use self::records::remote_step::{FoundStep, has_called, last_answer, lost_steps};
 pub use self::records::run_details::{Callee, FailedAttempts, SagaRepair};
 pub use self::records::run_history::CompensationState;
 pub(crate) use self::runtime::SagaRuntime;

@@ -18,6 +18,7 @@
 //! - [`workers`] keeps track of the running workers, and [`slots`] limits their number: each worker needs a *slot*.
 //! - [`backlogs`] remembers the due jobs for which no slot was free.
 //! - [`limiter`] takes over the due jobs that have a concurrency limit, such as "two at once for each customer".
+//! - [`waiting_room`] keeps the due jobs that wait for another application, and a [`gate`] says when they may call it.
 //! - [`supervision`] repeats a task of the scheduler after a fault.
 //! - [`job_counts`] counts the open jobs, and reports their problems.
 //! - [`drain`] stops the scheduler.
@@ -43,6 +44,7 @@ mod drain;
 pub(crate) mod failures;
 #[cfg(test)]
 mod fuzz;
+pub(crate) mod gate;
 pub(crate) mod held_time;
 pub(crate) mod inspection;
 pub(crate) mod job;
@@ -58,10 +60,11 @@ pub(crate) mod slots;
 pub(crate) mod stored_command;
 mod supervision;
 pub(crate) mod time;
+pub(crate) mod waiting_room;
 pub(crate) mod workers;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
 
 use catga_core::{Fault, NO_CONTEXT, Offset};
 use catga_host::BoxFuture;
@@ -74,10 +77,12 @@ use prometheus_client::registry::Unit;
 use self::downtime::LastReading;
 use self::drain::Drain;
 use self::inspection::CrashedInspections;
+use self::runner::Runner;
 pub(crate) use self::supervision::NO_TIME_LIMIT;
 use self::time::Now;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
+use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::catalog::{Catalog, Handlers, JoinedHandlers};
 use crate::command::commit::Writes;
@@ -109,6 +114,8 @@ pub(crate) struct Scheduler {
     lateness: Histogram,
     crashed_inspections: CrashedInspections,
     drain: Drain,
+    /// The runners of this node, for the fill levels of their waiting rooms.
+    runners: Mutex<Vec<Weak<Runner>>>,
 }
 
 impl Scheduler {
@@ -135,11 +142,20 @@ impl Scheduler {
             lateness,
             crashed_inspections: CrashedInspections::default(),
             drain: Drain::default(),
+            runners: Mutex::default(),
         })
     }
 
     pub(crate) fn journal(&self) -> &dyn Journal {
         &*self.node.journal
+    }
+
+    /// The number of pointers in the [waiting room](waiting_room) for the jobs of this `kind`.
+    pub(crate) fn parked(&self, kind: WorkKind) -> usize {
+        let runners = self.runners.lock().clone();
+        let of_kind =
+            runners.iter().filter_map(Weak::upgrade).filter(|runner| runner.queue.work == kind);
+        of_kind.map(|runner| runner.waiting_room.count()).sum()
     }
 
     /// Reads the journal time and the wall clock.

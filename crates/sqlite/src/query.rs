@@ -67,6 +67,9 @@ fn read_rows(
             }
         }
         if let Err(limit) = result.push(values) {
+            if query.partial {
+                break;
+            }
             return Ok(Err(TableError::TooLarge(limit)));
         }
         if query.first {

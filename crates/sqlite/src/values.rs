@@ -91,6 +91,12 @@ fn bind_value(statement: &mut Statement<'_>, index: usize, value: &SqlValue) -> 
         SqlValue::Blob(value) => statement.raw_bind_parameter(index, &value[..]),
         SqlValue::Uuid(value) => statement.raw_bind_parameter(index, value.to_string()),
         SqlValue::Timestamp(value) => statement.raw_bind_parameter(index, value.to_string()),
+        SqlValue::List(_) => {
+            let message = "a list is JSON in SQLite, so it cannot have bytes, NaN or infinity";
+            let json =
+                value.to_json().ok_or_else(|| Error::ToSqlConversionFailure(message.into()))?;
+            statement.raw_bind_parameter(index, json)
+        }
         other => {
             let message = format!("SQLite cannot store {other}: store it as text");
             Err(Error::ToSqlConversionFailure(message.into()))

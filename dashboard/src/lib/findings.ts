@@ -95,6 +95,7 @@ export const FINDINGS = [
   { code: "layer-unused", class: "needs-programmer", severity: "warning", title: "A layer never runs" },
   { code: "person-id-shared", class: "needs-programmer", severity: "warning", title: "Two people share an id" },
   { code: "personal-unverified", class: "needs-programmer", severity: "warning", title: "Personal data was read without a check" },
+  { code: "placement-undeclared", class: "needs-programmer", severity: "warning", title: "The shards lack a declaration" },
   { code: "projection-large", class: "needs-programmer", severity: "warning", title: "The projection {projection} is large" },
   { code: "retry-in-doubt", class: "needs-programmer", severity: "warning", title: "A command may have got the answer of another" },
   { code: "retry-ran-twice", class: "needs-programmer", severity: "warning", title: "A request has run twice" },

@@ -41,6 +41,8 @@ export interface components {
             pieces: number;
             /** @description The last journal position that it includes. */
             position: string;
+            /** @description The shard of that node, if the program has shards. */
+            shard?: string | null;
         };
         CatgaAdvice: {
             /** @description `busy-processor`, `slow-disk`, `slow-network`, `hot-stream`, `blocking-code`, `slow-view` or `growing-lag`. */
@@ -296,10 +298,13 @@ export interface components {
         };
         /** @description Background work that has recorded an effect on behalf of its principal. */
         CatgaEffectJob: {
+            /** @description The application or shard that has the send or the saga, if that is another one. */
+            application?: string | null;
             /** @description `timer`, `send`, `schedule`, `subscriber`, `step`, `compensation`, `saga` or `follow-up`. */
             kind: string;
             /** @description The name of the send or the subscriber, or the command of the saga. */
             name?: string | null;
+            saga?: components["schemas"]["CatgaNamedSaga"] | null;
         };
         /** @description One reason why a member is not healthy. */
         CatgaFinding: {
@@ -347,6 +352,8 @@ export interface components {
             sagas: components["schemas"]["CatgaNamedSaga"][];
             /** @description The sends that have not run, with this id in their names or values. */
             sends: string[];
+            /** @description The only shard that was searched, if the program has shards. */
+            shard?: string | null;
             /** @description The streams with this name or this key. */
             streams: components["schemas"]["CatgaStreamHead"][];
         };
@@ -1352,6 +1359,8 @@ export interface components {
             members: components["schemas"]["Member"][];
             /** @description The node that answers. */
             nodeId: string;
+            /** @description Its shard, if the program has shards. */
+            shard?: string | null;
             /**
              * @description `leader`, `follower`, `learner`, `candidate`, `starting`, `draining` or `no-quorum`.
              * @example leader

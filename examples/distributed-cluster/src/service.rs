@@ -1,16 +1,16 @@
 //! The handlers, the subscribers and the HTTP routes of the application. They are the same on every kind of server.
 
-use catga::NodeHandle;
 use catga::history::{At, StateError};
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
+use catga::{NodeHandle, Page};
 use tracing::info;
 
 use crate::messages::{CreateOrder, GetCustomerOrders, GetOrder, OrderError, ShipOrder};
 use crate::order::{Order, OrderBook, OrderCreated, OrderInvoiced, OrderShipped, Status};
 
 /// The size of a table's results is limited, so the ids of a customer's orders are read in pages of this size.
-const IDS_PER_PAGE: u32 = 1000;
+const IDS_PER_PAGE: usize = 1000;
 
 /// Maps HTTP paths to the commands and the queries.
 pub(crate) fn routes() -> Routes {
@@ -59,26 +59,23 @@ impl Orders {
 
     /// Finds the ids of the customer's orders in the table, and reads each order from the journal.
     async fn of_customer(&self, query: GetCustomerOrders) -> Answer<Vec<Order>> {
-        let sql =
-            "select line, id from orders where customer = $1 and line > $2 order by line limit $3";
+        let sql = "select line, id from orders where customer = $1 order by line";
         // Commands go on meanwhile. Reading all orders at one position of the journal makes the answer show one moment.
         let at = At::Position(self.node.get()?.position());
 
         let mut orders = Vec::new();
-        let mut last_line = 0;
+        let mut page = Page { after: None, limit: IDS_PER_PAGE };
         loop {
-            let ids: Vec<(i64, Uuid)> =
-                self.book.rows(sql, (&query.customer_id, last_line, IDS_PER_PAGE)).await?;
-            for &(line, id) in &ids {
+            let ids = self.book.page::<(i64, Uuid)>(sql, (&query.customer_id,), &page).await?;
+            for (_line, id) in ids.items {
                 // An order that does not exist at that position was placed later, and so were all orders after it.
                 let Some(order) = self.order(id, at).await? else { return Ok(orders) };
                 orders.push(order);
-                last_line = line;
             }
-            // A page that is not full is the last one.
-            if ids.len() < IDS_PER_PAGE as usize {
+            if ids.next.is_none() {
                 return Ok(orders);
             }
+            page.after = ids.next;
         }
     }
 }

@@ -14,7 +14,7 @@ use catga::http::{Routes, get, post};
 use catga::{Builder, Config};
 use catga_fleet::{Launcher, Sharding};
 
-use crate::accounts::{Accounts, Balance, Open, Transfer};
+use crate::accounts::{Account, Accounts, Balance, Open, Transfer};
 use crate::shards::{AccountsApi, GetTotal, Totals, shards};
 
 /// A bank whose accounts are spread over shards.
@@ -43,6 +43,8 @@ fn main() -> ExitCode {
 /// Adds the services that each node of each shard runs.
 fn services(builder: Builder) -> Builder {
     builder
+        // Lets operators export and import the events, which a move to more shards needs.
+        .portable_events::<Account>()
         .service(|wiring| Accounts { balances: wiring.projection() })
         .service(|wiring| Totals { accounts: wiring.import("accounts") })
 }

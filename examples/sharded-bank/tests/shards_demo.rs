@@ -1,5 +1,8 @@
 //! Runs the example with real processes.
 
+#[path = "shards_demo/recipe.rs"]
+mod recipe;
+
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};

@@ -15,6 +15,18 @@ pub(crate) fn post_form(port: u16, path: &str, form: &str) -> Result<String> {
     send(port, &format!("POST {path}"), &rest)
 }
 
+pub(crate) fn post_json(
+    port: u16,
+    path: &str,
+    authorization: Option<&str>,
+    json: &str,
+) -> Result<String> {
+    let caller = authorization.map(|value| format!("authorization: {value}\r\n"));
+    let head = format!("{}content-type: application/json", caller.unwrap_or_default());
+    let rest = format!("{head}\r\ncontent-length: {}\r\n\r\n{json}", json.len());
+    send(port, &format!("POST {path}"), &rest)
+}
+
 pub(crate) fn post_empty(port: u16, path: &str) -> Result<String> {
     send(port, &format!("POST {path}"), "content-length: 0\r\n\r\n")
 }

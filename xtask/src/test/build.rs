@@ -167,9 +167,12 @@ impl Build {
     pub(super) fn programs(&self, names: &[&str]) -> Result<Built> {
         let mut command = self.cargo("build");
         command.args(names.iter().flat_map(|name| ["--test", name]));
-        // Cargo builds the binaries of a test's own package, and this test starts that of another.
+        // Cargo builds the binaries of a test's own package, and these tests start that of another.
         if names.contains(&"chaos") {
             command.args(["--bin", "order-cluster"]);
+        }
+        if names.contains(&"conduit_api") {
+            command.args(["--bin", "conduit"]);
         }
         self.run(command)
     }

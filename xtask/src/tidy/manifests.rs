@@ -3,8 +3,12 @@
 use super::finding::Finding;
 use crate::workspace::Member;
 
+/// Users copy this example out of the workspace, so its manifest can inherit nothing.
+const STANDALONE: &str = "conduit";
+
 pub(super) fn check(members: &[Member]) -> Vec<Finding> {
-    let without_lints = members.iter().filter(|member| !takes_lints(&member.manifest));
+    let inheriting = members.iter().filter(|member| member.name != STANDALONE);
+    let without_lints = inheriting.filter(|member| !takes_lints(&member.manifest));
     without_lints
         .map(|member| {
             Finding::error(

@@ -163,7 +163,8 @@ fn show_causes(letters: &[DeadLetter], output: Output) -> Done {
         let (count, first, last) = causes.entry(cause).or_insert((0_usize, at, at));
         (*count, *first, *last) = (*count + 1, at.min(*first), at.max(*last));
     }
-    let (mut json, mut table) = (Vec::new(), table(&["count", "first", "last", "cause"]));
+    let mut json = Vec::new();
+    let mut table = table(&["count", "first", "last", "cause"]);
     for (cause, (count, first, last)) in &causes {
         json.push(json!({ "cause": cause, "count": count, "first": first, "last": last }));
         add_row(&mut table, &[count, first, last, cause]);

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use catga::applications::{Export, Import, MemoryCalls};
+use catga::applications::{Export, Import, MemoryCalls, Shards};
 use catga::prelude::*;
 
 use crate::WAIT;
@@ -45,6 +45,8 @@ async fn an_operator_settles_steps_and_resumes_an_import() -> Result<(), Box<dyn
         )
     };
     assert_eq!(tour("a").await??, 1);
+    let position = visits.0.events().of::<Counted>().page(1).await?.events[0].meta.position;
+    visits.prints(&format!("history causes {position}"), "step (tour.make) with key a of tours");
     visits.lists("exports list", 1).await;
     visits.prints("exports list", "tours");
     visits.fails("exports forget tour", r#"the importers are ["tours"]"#);
@@ -70,6 +72,30 @@ async fn an_operator_settles_steps_and_resumes_an_import() -> Result<(), Box<dyn
     assert_eq!(tours.json("imports lost visits")["steps"][0]["key"], "a");
     let resumed = tours.run("imports resume visits")?;
     assert!(resumed.contains("tour.make") && resumed.ends_with("is resumed\n"), "{resumed}");
+    tours.prints("imports lost visits", "lost by the callee");
+    assert_eq!(tours.json("imports lost visits")["jobs"][0]["saga"]["key"], "a");
     assert_eq!(tour("d").await??, 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_of_a_shard_name_it() -> Result<(), Box<dyn Error>> {
+    let dir = tempfile::tempdir()?;
+    let calls = MemoryCalls::new();
+    let shards = Shards::hashed("visits", 2).key(|visit: &CountVisit| visit.page.clone());
+    let import = Import::sharded(shards.clone(), |_| calls.of("visits-0")).contract::<VisitsApi>();
+    let export = Export::new().contract::<VisitsApi>().trusted_shards(&shards);
+    let builder = Catga::builder().service(|_| Counter).shard(0, import);
+    let builder = builder.export(export.over(calls.of("visits-0")));
+    let builder = builder.backup_every(Duration::from_hours(1), dir.path().join("backups"));
+    let shard = Served::start(builder.data_dir(dir.path().join("data"))).await;
+
+    assert_eq!(shard.json("status")["status"]["shard"], "visits-0");
+    shard.prints("status", "visits-0");
+    shard.prints("history find 17", "on shard visits-0 only");
+    WAIT.until("a backup", || {
+        shard.run("backup").is_ok_and(|text| text.starts_with("shard visits-0, backup"))
+    })
+    .await;
     Ok(())
 }

@@ -116,6 +116,8 @@ impl RejectionKind {
             Self::Forbidden => 403,
             Self::Unavailable => 503,
             Self::Conflict => 409,
+            Self::Unauthenticated => 401,
+            Self::Unprocessable => 422,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{PersonId, Personal, decryption, shard_mark, split_shard_mark};
+use super::{PersonId, Personal, add_shard_mark, decryption, split_shard_mark};
 use crate::format::encoded::Buffer;
 use crate::{Fault, FaultCode, Format, Reread, Wire};
 
@@ -128,7 +128,7 @@ impl Person {
             Fault::internal(format!("cannot encode a `{}`, which is personal", type_name::<T>()))
         })?;
         let encrypted = self.cipher.encrypt(&self.id.stored, &self.key, &buffer.0);
-        let encrypted = shard_mark::add(self.shard, encrypted.map_err(|error| self.fault(&error))?);
+        let encrypted = add_shard_mark(self.shard, encrypted.map_err(|error| self.fault(&error))?);
         Ok(Personal { person: self.id.clone(), encrypted, of: PhantomData })
     }
 

@@ -10,7 +10,7 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{PersonId, Personal, PersonalForm, decryption};
+use super::{PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
 use crate::{Fault, Format, SqlValue, ToSqlValue, Wire, hex};
 
 impl<T: Wire, F: Format> Serialize for Personal<T, F> {
@@ -28,7 +28,10 @@ impl<T: Wire, F: Format> Serialize for Personal<T, F> {
             (PersonalForm::Encrypted, known) => {
                 let again = known.map(|(person, value)| person.encrypt::<T, F>(value));
                 let bytes = again.transpose().map_err(failed)?.map(|it| it.encrypted);
-                with_person(serializer, id, "encrypted", &Encrypted(bytes.unwrap_or_default()))
+                // An erased person's value keeps only its mark, which names the shard that knows of the erasure.
+                let (shard, _ciphertext) = split_shard_mark(&self.encrypted);
+                let bytes = bytes.unwrap_or_else(|| add_shard_mark(shard, Bytes::new()));
+                with_person(serializer, id, "encrypted", &Encrypted(bytes))
             }
         }
     }

@@ -5,7 +5,9 @@ use bytes::Bytes;
 /// Precedes the number of the shard, big-endian. It is a format. One in 10^19 ciphertexts begins so by chance.
 const MARK: &[u8; 8] = b"\xffshard\xff\x01";
 
-pub(super) fn add(shard: u16, ciphertext: Bytes) -> Bytes {
+/// Marks `ciphertext` as a value of `shard`.
+#[doc(hidden)]
+pub fn add_shard_mark(shard: u16, ciphertext: Bytes) -> Bytes {
     match shard {
         0 => ciphertext,
         _ => [&MARK[..], &shard.to_be_bytes(), &ciphertext].concat().into(),

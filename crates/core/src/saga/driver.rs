@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use super::link::{Link, LinkState, OpenStep};
 use super::{AttemptError, FailedAttempt, RequestId, Saga, SagaInfo, StepRequest, StepResult};
 use crate::fault::quote::quoting;
-use crate::{CatchPanic, CurrentCall, JobHandle, StreamName, Timestamp};
+use crate::{CatchPanic, CurrentCall, IdCheck, JobHandle, StreamName, Timestamp};
 
 /// How often a function may wake itself between two results. Combinators do so a few times.
 const POLLS_MAX: usize = 100_000;
@@ -57,6 +57,12 @@ impl Driver {
     pub fn with_id_salt(self, salt: u64) -> Self {
         self.link.lock().id_salt = salt;
         self
+    }
+
+    /// Makes [`Saga::id`] draw each id until `check` takes it; called by the runtime before the first poll.
+    #[doc(hidden)]
+    pub fn set_id_check(&mut self, check: Arc<IdCheck>) {
+        self.link.lock().id_check = Some(check);
     }
 
     /// Polls the function until it waits for a result or a call. Returns its outcome once it has ended.

@@ -5,7 +5,7 @@ use std::task::{Wake, Waker};
 use foldhash::fast::FixedState;
 
 use super::{Action, FailedAttempt, RequestId, StepRequest, StepResult};
-use crate::{Context, JobHandle, StreamName, Timestamp};
+use crate::{Context, IdCheck, JobHandle, StreamName, Timestamp};
 
 /// The most ids that are noted between two results.
 const IDS_MAX: usize = 256;
@@ -37,6 +37,8 @@ pub(super) struct LinkState {
     next_id: usize,
     /// The salt of [`Saga::id`](super::Saga::id), or zero.
     pub(super) id_salt: u64,
+    /// Chooses among the ids that [`Saga::id`](super::Saga::id) draws. None unless the saga runs on a shard.
+    pub(super) id_check: Option<Arc<IdCheck>>,
     /// The requests that the runtime has not taken yet, in order. None if the step was dropped.
     pub(super) requests: Vec<(RequestId, Option<Box<StepRequest>>)>,
     /// The full names of the ids that the function has asked for outside of calls, until the runtime takes them.

@@ -1,6 +1,8 @@
 use crate::{SqlValue, ToSqlValue};
 
 /// The values of a query: `()`, a tuple such as `(sku, 10)`, an array, or a `Vec` for any number of them.
+///
+/// To pass a list as one value, put it into a tuple: `(tags,)`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be the values of a query",
     note = "write a tuple: `()` for none, `(sku,)` for one, `(sku, 10)` for two"

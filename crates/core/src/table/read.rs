@@ -1,11 +1,17 @@
 //! The result of a query. Rows of SQL values go in; the types of the caller come out, by serde.
 
-mod column;
+mod conversion;
+mod refusals;
 mod row;
+#[cfg(test)]
+mod shapes;
+mod value;
 
+use std::cell::Cell;
 use std::fmt;
 
-use serde::de::{DeserializeOwned, Error as _};
+use serde::de::value::Error as PlainError;
+use serde::de::{DeserializeOwned, Expected, Unexpected};
 
 use self::row::Row;
 use crate::SqlValue;
@@ -45,12 +51,7 @@ impl RowSet {
             return Err(format!("{} rows", Self::ROWS_MAX));
         }
         for value in row {
-            self.bytes += Self::VALUE_BYTES
-                + match &value {
-                    SqlValue::Text(text) => text.len(),
-                    SqlValue::Blob(bytes) => bytes.len(),
-                    _ => 0,
-                };
+            self.bytes += Self::bytes_of(&value);
             self.values.push(value);
         }
         if self.bytes > Self::BYTES_MAX {
@@ -74,28 +75,105 @@ impl RowSet {
     /// # Errors
     /// When a row cannot be read as an `R`. The error names the first such row and its column.
     pub fn read<R: DeserializeOwned>(&self) -> Result<Vec<R>, ReadRowError> {
-        let rows = self.values.chunks(self.columns.len().max(1)).zip(1..);
-        let rows = rows.map(|(values, number)| {
-            let mut row =
-                Row { columns: &self.columns, values, is_first: number == 1, is_one_value: false };
-            loop {
-                match R::deserialize(row) {
-                    Ok(read) => return Ok(read),
-                    // A type such as `Personal` does not say whether it wants the row or its only value.
-                    Err(_) if values.len() == 1 && !row.is_one_value => row.is_one_value = true,
-                    Err(error) => {
-                        return Err(ReadRowError::custom(format_args!("row {number}: {error}")));
-                    }
+        let _stored = crate::Decryption::allow_stored();
+        let mut rows = Vec::with_capacity(self.len());
+        for (values, number) in self.rows().zip(1..) {
+            let mut read = None;
+            let row = Row {
+                columns: &self.columns,
+                values,
+                converted: &[],
+                marked: None,
+                is_first: number == 1,
+                is_one_value: false,
+                may_be_one_value: &Cell::new(false),
+                has_read_map: &Cell::new(false),
+            };
+            let result = conversion::read_row(row, &mut |row| {
+                let value = row.read::<R>()?;
+                if row.marked.is_none() {
+                    read = Some(value);
                 }
-            }
+                Ok(())
+            });
+            result.map_err(|error| error.within(format_args!("row {number}")))?;
+            rows.extend(read);
+        }
+        Ok(rows)
+    }
+
+    /// True if the last row has exceeded [`BYTES_MAX`](Self::BYTES_MAX), so that later rows may be missing.
+    pub(super) fn is_too_large(&self) -> bool {
+        self.bytes > Self::BYTES_MAX
+    }
+
+    pub(super) fn columns(&self) -> &[String] {
+        &self.columns
+    }
+
+    /// Keeps the first `len` rows, and of them the first `width` columns.
+    pub(super) fn truncate(&mut self, len: usize, width: usize) {
+        let former_width = self.columns.len();
+        self.columns.truncate(width);
+        self.values.truncate(len * former_width);
+        let mut index = 0;
+        self.values.retain(|_| {
+            let column = index % former_width;
+            index += 1;
+            column < width
         });
-        crate::Decryption::allow_stored_in(|| rows.collect())
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = &[SqlValue]> {
+        self.values.chunks(self.columns.len().max(1))
+    }
+
+    fn bytes_of(value: &SqlValue) -> usize {
+        let heap_bytes = match value {
+            SqlValue::Text(text) => text.len(),
+            SqlValue::Blob(bytes) => bytes.len(),
+            SqlValue::List(items) => items.iter().map(Self::bytes_of).sum(),
+            _ => 0,
+        };
+        Self::VALUE_BYTES + heap_bytes
+    }
+}
+
+impl ReadRowError {
+    /// The same error, after the `place` in which it has happened.
+    #[cold]
+    fn within(self, place: fmt::Arguments<'_>) -> Self {
+        Self(format!("{place}: {self}"))
+    }
+
+    fn in_column(self, name: &str) -> Self {
+        self.within(format_args!("column `{name}`"))
     }
 }
 
 impl serde::de::Error for ReadRowError {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self(message.to_string())
+    }
+
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        refusals::note(found, expected);
+        Self::custom(PlainError::invalid_type(found, expected))
+    }
+
+    fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        // A `String` refuses the marker in this way.
+        if let Unexpected::Bytes(_) = found {
+            refusals::note(found, expected);
+        }
+        Self::custom(PlainError::invalid_value(found, expected))
+    }
+
+    fn unknown_variant(variant: &str, expected: &'static [&'static str]) -> Self {
+        // The text may be the JSON of a variant with fields. These are the words in which serde's buffer refuses a
+        // marker for an enum.
+        refusals::note(Unexpected::Str(variant), &"string or map");
+        Self::custom(PlainError::unknown_variant(variant, expected))
     }
 }
 
@@ -255,6 +333,8 @@ mod tests {
         assert_eq!(rows.len(), RowSet::ROWS_MAX);
         let mut rows = RowSet::new(vec!["a".to_owned()]);
         let large = SqlValue::Blob(vec![0; RowSet::BYTES_MAX]);
-        assert_eq!(rows.push([large]), Err("16 MiB".to_owned()));
+        assert_eq!(rows.push([large.clone()]), Err("16 MiB".to_owned()));
+        let mut rows = RowSet::new(vec!["a".to_owned()]);
+        assert_eq!(rows.push([SqlValue::List(vec![large])]), Err("16 MiB".to_owned()));
     }
 }

@@ -3,8 +3,10 @@
 
 #[cfg(test)]
 mod fuzz;
+mod order;
 mod varying;
 
+pub(super) use self::order::{OrderedQuery, SortColumn};
 pub use self::varying::varying_sql;
 use crate::payload_hash;
 

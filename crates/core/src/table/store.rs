@@ -152,7 +152,8 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// [`Statement`](TableError::Statement) if it is invalid, [`TooLarge`](TableError::TooLarge) if its result
-    /// exceeds [`ROWS_MAX`](RowSet::ROWS_MAX) or [`BYTES_MAX`](RowSet::BYTES_MAX).
+    /// exceeds [`ROWS_MAX`](RowSet::ROWS_MAX) or [`BYTES_MAX`](RowSet::BYTES_MAX) and may not be
+    /// [`partial`](TableQuery::partial).
     fn query<'a>(
         &'a self,
         query: &'a TableQuery,
@@ -213,12 +214,15 @@ pub struct TableQuery {
     pub params: Vec<SqlValue>,
     /// True if only the first row is wanted.
     pub first: bool,
+    /// True if a result that exceeds a limit of [`RowSet`] is no error. It then ends as the failed
+    /// [`push`](RowSet::push) has left it.
+    pub partial: bool,
 }
 
 impl TableQuery {
     /// A query for all rows.
     pub fn new(sql: impl Into<String>, params: Vec<SqlValue>) -> Self {
-        Self { sql: sql.into(), params, first: false }
+        Self { sql: sql.into(), params, first: false, partial: false }
     }
 
     /// Checks that this is one statement that reads rows, with a placeholder for each value.

@@ -1,9 +1,11 @@
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::json;
 use crate::{MessageId, NodeName, Offset, Position, StreamName, Timestamp};
 
 /// A value in SQL.
@@ -26,10 +28,33 @@ pub enum SqlValue {
     Uuid(Uuid),
     /// A time; in SQLite its text, such as `2026-11-21T09:30:00.000Z`, which its functions for dates accept.
     Timestamp(Timestamp),
+    /// A list. It is an array where PostgreSQL expects or returns one, and otherwise [its JSON](Self::to_json).
+    List(Vec<SqlValue>),
+}
+
+impl SqlValue {
+    /// Returns the value as JSON, for a database that takes a list in that form. None if the value has bytes or a
+    /// number that is not finite, which JSON cannot express.
+    pub fn to_json(&self) -> Option<String> {
+        let mut text = String::new();
+        json::write(&mut text, self).ok()?;
+        Some(text)
+    }
 }
 
 /// Can be a value of a statement or a query: a number, text, bytes, a `bool`, a `Uuid`, a [`Timestamp`], a type
 /// with `#[derive(Id)]`, [`Personal`](crate::Personal) data, which stays encrypted, or an `Option` of them.
+///
+/// A `Vec`, a slice, an array or a `BTreeSet` of them is one value, a [list](SqlValue::List). Only a `Vec`, a slice or
+/// an array of `u8` is bytes. A `HashSet` is no value, since its order differs between nodes.
+///
+/// ```
+/// # use catga_core::rows;
+/// # let article = 7;
+/// let tags = vec!["tea", "milk"];
+/// let in_sqlite = rows!("insert into tags select $1, value from json_each($2)", article, tags);
+/// let in_postgres = rows!("insert into tags select $1, unnest($2::text[])", article, tags);
+/// ```
 ///
 /// `u64` and `usize` do not implement it, since SQL integers end at `i64::MAX`. The table could not store an event
 /// with a larger number:
@@ -49,13 +74,22 @@ pub enum SqlValue {
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be a value in SQL",
-    note = "use a number, text, bytes, a `bool`, a `Uuid`, a `Timestamp`, a type with `#[derive(Id)]` or an \
-            `Option` of them; other types have a text, such as `value.to_string()`",
+    note = "use a number, text, bytes, a `bool`, a `Uuid`, a `Timestamp`, a type with `#[derive(Id)]`, or an \
+            `Option`, a `Vec` or a `BTreeSet` of them; other types have a text, such as `value.to_string()`",
     note = "the numbers of SQL end at that of an `i64`: in place of `u64` and `usize` use `i64` or `u32`"
 )]
 pub trait ToSqlValue {
     /// Returns the value in SQL.
     fn to_sql_value(&self) -> SqlValue;
+
+    /// Returns the value of a slice of this type. Only `u8` overrides it, since a `Vec<u8>` is bytes and no list.
+    #[doc(hidden)]
+    fn slice_to_sql_value(items: &[Self]) -> SqlValue
+    where
+        Self: Sized,
+    {
+        SqlValue::List(items.iter().map(Self::to_sql_value).collect())
+    }
 }
 
 macro_rules! values {
@@ -77,7 +111,6 @@ values! {
     i32: value => SqlValue::Integer((*value).into());
     i64: value => SqlValue::Integer(*value);
     isize: value => SqlValue::Integer(*value as i64);
-    u8: value => SqlValue::Integer((*value).into());
     u16: value => SqlValue::Integer((*value).into());
     u32: value => SqlValue::Integer((*value).into());
     f32: value => SqlValue::Real((*value).into());
@@ -85,8 +118,6 @@ values! {
     str: value => SqlValue::Text(value.to_owned());
     String: value => SqlValue::Text(value.clone());
     char: value => SqlValue::Text(value.to_string());
-    [u8]: value => SqlValue::Blob(value.to_owned());
-    Vec<u8>: value => SqlValue::Blob(value.clone());
     bytes::Bytes: value => SqlValue::Blob(value.to_vec());
     Uuid: value => SqlValue::Uuid(*value);
     Timestamp: value => SqlValue::Timestamp(*value);
@@ -98,7 +129,35 @@ values! {
     StreamName: value => value.as_str().to_sql_value();
 }
 
-impl<const N: usize> ToSqlValue for [u8; N] {
+impl ToSqlValue for u8 {
+    fn to_sql_value(&self) -> SqlValue {
+        SqlValue::Integer((*self).into())
+    }
+
+    fn slice_to_sql_value(items: &[Self]) -> SqlValue {
+        SqlValue::Blob(items.to_vec())
+    }
+}
+
+impl<T: ToSqlValue> ToSqlValue for [T] {
+    fn to_sql_value(&self) -> SqlValue {
+        T::slice_to_sql_value(self)
+    }
+}
+
+impl<T: ToSqlValue> ToSqlValue for Vec<T> {
+    fn to_sql_value(&self) -> SqlValue {
+        self[..].to_sql_value()
+    }
+}
+
+impl<T: ToSqlValue> ToSqlValue for BTreeSet<T> {
+    fn to_sql_value(&self) -> SqlValue {
+        SqlValue::List(self.iter().map(T::to_sql_value).collect())
+    }
+}
+
+impl<T: ToSqlValue, const N: usize> ToSqlValue for [T; N] {
     fn to_sql_value(&self) -> SqlValue {
         self[..].to_sql_value()
     }
@@ -150,6 +209,13 @@ impl fmt::Display for SqlValue {
             }
             Self::Uuid(value) => write!(f, "'{value}'"),
             Self::Timestamp(value) => write!(f, "'{value}'"),
+            Self::List(items) => {
+                f.write_str("array[")?;
+                for (index, item) in items.iter().enumerate() {
+                    write!(f, "{}{item}", if index == 0 { "" } else { ", " })?;
+                }
+                f.write_str("]")
+            }
         }
     }
 }
@@ -163,6 +229,14 @@ mod tests {
         assert_eq!(u32::MAX.to_sql_value(), SqlValue::Integer(u32::MAX.into()));
         assert_eq!(i64::MIN.to_sql_value(), SqlValue::Integer(i64::MIN));
         assert_eq!(0.1f32.to_sql_value(), SqlValue::Real(0.1f32.into()));
+    }
+
+    #[test]
+    fn only_a_sequence_of_u8_is_bytes() {
+        assert_eq!(vec![1_u8, 2].to_sql_value(), SqlValue::Blob(vec![1, 2]));
+        assert_eq!(Vec::<u8>::new().to_sql_value(), SqlValue::Blob(Vec::new()));
+        assert_eq!(vec![1_u16, 2].to_sql_value().to_string(), "array[1, 2]");
+        assert_eq!(BTreeSet::from(["b", "a"]).to_sql_value().to_string(), "array['a', 'b']");
     }
 
     #[test]

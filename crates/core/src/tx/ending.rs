@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Loaded, Tx};
-use crate::{Aggregate, Boundary, Fault, Folds, StreamEvent, StreamName};
+use crate::{Aggregate, Boundary, Fault, FaultCode, Folds, StreamEvent, StreamKey, StreamName};
 
 /// An event of a transaction that ends its stream or begins it again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +16,27 @@ pub struct StagedBoundary {
     pub version: u64,
     /// See [`Aggregate::FORGET_AFTER`].
     pub forget_after: Option<Duration>,
+}
+
+impl Tx {
+    /// As [`load`](Self::load), but returns `None` for a stream that has [ended](Loaded::end) too. So a handler can
+    /// answer "not found" for an article that was deleted, as for one that never existed.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load), except for `stream-ended`.
+    ///
+    /// # Cancel safety
+    /// Dropping the future leaves the transaction unchanged.
+    pub async fn find<A: Aggregate>(
+        &mut self,
+        key: &(impl StreamKey + Sync + ?Sized),
+    ) -> Result<Option<Loaded<A>>, Fault> {
+        match self.load(key).await {
+            // An ended stream never begins again, so the effect needs no condition on it.
+            Err(fault) if fault.code() == FaultCode::StreamEnded => Ok(None),
+            loaded => loaded,
+        }
+    }
 }
 
 impl<A: Aggregate> Loaded<A> {

@@ -47,6 +47,15 @@ impl IndexName {
 }
 
 impl Tx {
+    /// Called by the blind index with the name `index` before it hashes `value`.
+    ///
+    /// # Errors
+    /// When `value` belongs to another shard, or strict shards do not declare the index.
+    #[doc(hidden)]
+    pub fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        self.shared.source.admit_hashed(index, value)
+    }
+
     /// Called by an index before it reads or hashes a value.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use super::{IndexName, StagedPerson};
 use crate::stream::KeyCheck;
 use crate::{
     Aggregate, AttemptId, Boundary, Condition, EventIdentity, EventShape, Fault, FaultCode, Offset,
-    RecordedEvent, SnapshotCodec, StreamName,
+    RecordedEvent, SnapshotCodec, StreamKey, StreamName,
 };
 
 type Reading<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
@@ -77,6 +77,14 @@ pub trait Source: Send + Sync + 'static {
     fn use_index(&self, index: IndexName) -> Reading<'_, Option<Condition>> {
         let _ = index;
         Box::pin(async { Ok(None) })
+    }
+
+    /// Checks that this shard may hash `value` for the blind index with the name `index`.
+    #[doc(hidden)]
+    fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        let _ = index;
+        let _ = value;
+        Ok(())
     }
 
     /// Returns the person `id`. A person without a recorded key gets a new one.

@@ -22,10 +22,10 @@ pub(super) const ROUTES: &[AdminRoute] = &[
 const LOST: BuiltIn = BuiltIn {
     path: "/cluster/imports/{application}/lost",
     name: "ShowImportLosses",
-    summary: "Shows what an imported application has lost, such as by a restore",
+    summary: "Shows what this application or an imported one has lost, such as by a restore",
     role: Some(Role::Reader),
     params: &[("application", "The name of the import")],
-    answer: "The lost `steps`, and the number of lost `copiedEffects`",
+    answer: "The lost `jobs`, the `undecided` ones, the `gaps` of these lists, the newly lost `steps`, and the number of lost `copiedEffects`",
     reply: Reply::Object,
     ..BuiltIn::FOR_OPERATORS
 };

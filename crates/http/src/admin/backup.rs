@@ -44,6 +44,9 @@ pub(super) struct BackupMade {
     cluster: String,
     /// The node that made it.
     node: String,
+    /// The shard of that node, if the program has shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<String>,
     /// How many pieces it consists of.
     pieces: u64,
     /// The size of all pieces.
@@ -169,7 +172,11 @@ impl BackupDirectory {
 pub(super) async fn back_up(request: &mut AdminRequest) -> Answer {
     let directory = BackupDirectory::of(request)?;
     let made = request.node.backup(directory.backups.clone()).await;
-    directory.answer(made.map(|it| own_json(StatusCode::CREATED, &BackupMade::from(it))), request)
+    let made = made.map(|backup| {
+        let shard = request.node.exports().shard();
+        own_json(StatusCode::CREATED, &BackupMade { shard, ..backup.into() })
+    });
+    directory.answer(made, request)
 }
 
 impl From<Backup> for BackupMade {
@@ -180,6 +187,7 @@ impl From<Backup> for BackupMade {
             at: backup.at.to_string(),
             cluster: backup.cluster,
             node: backup.node.to_string(),
+            shard: None,
             pieces: backup.pieces,
             bytes: backup.bytes,
             new_pieces: backup.new_pieces,

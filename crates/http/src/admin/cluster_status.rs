@@ -31,6 +31,9 @@ pub(crate) static OPERATION: BuiltIn = BuiltIn {
 pub(crate) struct ClusterStatus {
     /// The node that answers.
     node_id: String,
+    /// Its shard, if the program has shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<String>,
     /// True if it is the leader.
     is_leader: bool,
     /// The leader, if it is known.
@@ -131,6 +134,7 @@ fn status(node: &Node, draining: bool) -> ClusterStatus {
     });
     ClusterStatus {
         node_id: seen.node.to_string(),
+        shard: node.exports().shard(),
         is_leader: seen.is_leader,
         leader_id: seen.leader.map(|leader| leader.to_string()),
         term: seen.term,

@@ -1,15 +1,19 @@
 //! Imports and exports events for the command line. No pass is admitted.
 
 use axum::http::{Method, StatusCode};
-use catga_runtime::ImportTarget;
+use catga_runtime::{ImportTarget, LeftBehind};
+use serde::Serialize;
 
 use super::parameters::cursor;
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
 use crate::response::reply::json_bytes;
 
-pub(super) const ROUTES: &[AdminRoute] =
-    &[(IMPORT, |it| Box::pin(import(it))), (EXPORT, |it| Box::pin(export(it)))];
+pub(super) const ROUTES: &[AdminRoute] = &[
+    (IMPORT, |request| Box::pin(import(request))),
+    (EXPORT, |request| Box::pin(export(request))),
+    (LEFT_BEHIND, |request| Box::pin(left_behind(request))),
+];
 
 const IMPORT: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -31,7 +35,17 @@ const EXPORT: BuiltIn = BuiltIn {
         QueryParam::text("before", "The `before` of the former page"),
         QueryParam::flag("decrypt", "Personal data as plain text"),
     ],
-    answer: "A page: `lines`, `leftOut`, `before`, and `next` unless it is the last",
+    answer: "A page: `lines`, `leftOut`, `leftBehind`, `before`, and `next` unless it is the last",
+    reply: Reply::Object,
+    ..BuiltIn::FOR_OPERATORS
+};
+
+const LEFT_BEHIND: BuiltIn = BuiltIn {
+    path: "/cluster/history/export/left-behind",
+    name: "CatgaCountLeftBehind",
+    summary: "Counts what an export lacks besides events, such as open sagas and sends",
+    query: &[QueryParam::text("before", "The `before` of the export; later events count too")],
+    answer: "The `items`, each with its `kind`, `count`, `examples` and `advice`",
     reply: Reply::Object,
     ..BuiltIn::FOR_OPERATORS
 };
@@ -51,4 +65,15 @@ async fn export(request: &mut AdminRequest) -> Answer {
         export = export.decrypted();
     }
     found(&export.page().await?)
+}
+
+async fn left_behind(request: &mut AdminRequest) -> Answer {
+    #[derive(Serialize)]
+    struct Report {
+        items: Vec<LeftBehind>,
+    }
+
+    let before = request.query.one("before", cursor);
+    let export = request.checked()?.node.export_events().between(None, before);
+    found(&Report { items: export.besides_events().await? })
 }

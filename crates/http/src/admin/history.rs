@@ -201,7 +201,7 @@ async fn read(mut events: Events, mut parameters: Parameters, request: &AdminReq
         events = events.named(name);
     }
     for tag in parameters.texts("tag") {
-        events = events.tag(names::tag(&request.node, &tag).await?);
+        events = events.operators_tag(names::tag(&request.node, &tag).await?);
     }
     if let Some(correlation) = parameters.text("correlation") {
         events = events.correlation(correlation);

@@ -10,6 +10,8 @@ mod policy;
 
 use std::sync::Arc;
 
+use axum::http::header::VARY;
+use axum::response::Response;
 use catga_host::Host;
 use catga_runtime::FindingStore;
 use catga_telemetry::{FaultTexts, NodeTracer};
@@ -19,7 +21,7 @@ pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::cross_site::may_be_forged;
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
-pub(crate) use self::middleware::{admit, guarded};
+pub(crate) use self::middleware::{admit, guarded, within_slots};
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
 use crate::auth::callers::Callers;
@@ -28,6 +30,8 @@ use crate::auth::passes::Passes;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::RateLimiter;
 use crate::auth::shared_keys::GuestKeys;
+use crate::auth::slots::Slots;
+use crate::response::reply::keep_private;
 
 /// The state shared by the guards of one server.
 pub(crate) struct Access {
@@ -37,6 +41,8 @@ pub(crate) struct Access {
     /// None if the server authenticates no callers.
     pub(crate) callers: Option<Callers>,
     pub(crate) rates: RateLimiter,
+    /// None without a limit of concurrent requests.
+    pub(crate) slots: Option<Slots>,
     pub(crate) admin_token: Option<AdminToken>,
     pub(crate) passes: Arc<Passes>,
     /// The grant that makes a caller an operator.
@@ -65,6 +71,15 @@ impl Access {
     /// Makes `exposure` a finding of the node.
     pub(crate) fn report(&self, exposure: Exposure) {
         self.exposures.warn(exposure.finding());
+    }
+
+    /// Keeps caches from giving the response for a guest to a caller. `Vary` alone would not do, since many shared
+    /// caches ignore it. Nor would `private`, since a guest logs in with the same browser.
+    pub(crate) fn vary_by_credential(&self, response: &mut Response) {
+        if let Some(callers) = &self.callers {
+            response.headers_mut().append(VARY, callers.vary());
+            keep_private(response);
+        }
     }
 
     /// False if the routes for operators do not exist.

@@ -8,6 +8,7 @@ mod authenticator;
 mod certificates;
 mod configured;
 mod principal;
+mod scheme_token;
 mod selection;
 #[cfg(feature = "tokens")]
 mod tokens;
@@ -16,10 +17,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue};
 use catga_host::{BoxFuture, Host};
+use catga_runtime::Node;
 use utoipa::openapi::security::SecurityScheme;
 
 pub(crate) use self::api_keys::HEADER as API_KEY_HEADER;
@@ -50,7 +52,7 @@ trait Verifier: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Found, AccessError>>;
 
     /// Describes the expected credential, for a client that sent none. Verifiers of one kind have the same text.
-    fn expected(&self) -> &'static str;
+    fn expected(&self) -> &str;
 
     /// The rules by which it takes a credential as its own, if they are fixed. They may hide a later verifier of its kind.
     fn selection(&self) -> Option<Selection> {
@@ -59,6 +61,15 @@ trait Verifier: Send + Sync + 'static {
 
     /// The name and the description of the credential in OpenAPI.
     fn scheme(&self) -> (&'static str, SecurityScheme);
+
+    /// The scheme of its credential in `Authorization`, if that is known and is not `Bearer`.
+    fn own_scheme(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn place(&self) -> CredentialPlace {
+        CredentialPlace::Anywhere
+    }
 
     fn tenants(&self) -> Tenants;
 
@@ -93,6 +104,35 @@ enum Found {
     OtherAudience(String),
 }
 
+/// Where a request may have its credential. Each place includes those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CredentialPlace {
+    Authorization,
+    AuthorizationOrApiKey,
+    /// In a header that only the program knows, or in the certificate of the connection.
+    Anywhere,
+}
+
+impl CredentialPlace {
+    /// What has authenticated a caller whose credential is in this place.
+    fn proof(self, headers: &HeaderMap) -> Proof {
+        match self {
+            Self::Authorization => Proof::Token,
+            Self::AuthorizationOrApiKey if !headers.contains_key(API_KEY_HEADER) => Proof::Token,
+            Self::AuthorizationOrApiKey | Self::Anywhere => Proof::Other,
+        }
+    }
+}
+
+/// What has authenticated a caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// The token in `Authorization`.
+    Token,
+    /// Another credential, such as a cookie. The request may still have an `Authorization`, which nobody has checked.
+    Other,
+}
+
 /// Whether callers have tenants, as far as that is known at startup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tenants {
@@ -109,18 +149,14 @@ pub(crate) struct Callers {
 
 impl Callers {
     /// Starts the verifiers, and adds their errors to `faults`.
-    pub(crate) fn start(
-        all: Vec<Authentication>,
-        host: &Arc<dyn Host>,
-        faults: &mut Vec<String>,
-    ) -> Self {
+    pub(crate) fn start(all: Vec<Authentication>, node: &Node, faults: &mut Vec<String>) -> Self {
         let prefixes: Vec<_> = all.iter().map(|one| one.prefix.as_str()).collect();
         check_missing_prefixes(&prefixes, faults);
         check_given_prefixes(&prefixes, faults);
-        let start = |one: Authentication| (one.start)(host).map(|started| (started, one.prefix));
+        let start = |one: Authentication| (one.start)(node).map(|started| (started, one.prefix));
         let started = all.into_iter().map(start);
         let verifiers = started.filter_map(|one| one.map_err(|why| faults.push(why)).ok());
-        let callers = Self { host: Arc::clone(host), verifiers: verifiers.collect() };
+        let callers = Self { host: Arc::clone(node.host()), verifiers: verifiers.collect() };
         callers.check_reachable(faults);
         callers
     }
@@ -146,7 +182,7 @@ impl Callers {
         &self,
         request: &Parts,
         throttle: Throttle<'_>,
-    ) -> Result<Option<Principal>, AccessError> {
+    ) -> Result<Option<(Principal, Proof)>, AccessError> {
         if request.headers.get_all(AUTHORIZATION).iter().nth(1).is_some() {
             return Err(AccessError::unauthenticated("`Authorization` is given more than once"));
         }
@@ -159,7 +195,10 @@ impl Callers {
                 continue;
             }
             match verifier.verify(request, throttle).await {
-                Ok(Found::Caller(principal)) => return self.accept(principal, prefix).map(Some),
+                Ok(Found::Caller(principal)) => {
+                    let proof = verifier.place().proof(&request.headers);
+                    return Ok(Some((self.accept(principal, prefix)?, proof)));
+                }
                 Ok(Found::Nothing) => {}
                 Ok(Found::Refused(error)) if refused.is_none() => {
                     (refused, throttled) = (Some((verifier.expected(), error)), None);
@@ -226,6 +265,38 @@ impl Callers {
         format!("send {}", kinds.join(", or "))
     }
 
+    /// The schemes other than `Bearer` that callers use in `Authorization`.
+    pub(crate) fn own_schemes(&self) -> impl Iterator<Item = &'static str> {
+        self.verifiers.iter().filter_map(|(verifier, _)| verifier.own_scheme())
+    }
+
+    /// False if each kind of credential has a scheme of its own.
+    pub(crate) fn may_take_bearer(&self) -> bool {
+        self.own_schemes().count() < self.verifiers.len()
+    }
+
+    /// False if no caller is ever authenticated by the token in `Authorization`.
+    pub(crate) fn may_take_tokens(&self) -> bool {
+        self.verifiers.iter().any(|(verifier, _)| verifier.place() != CredentialPlace::Anywhere)
+    }
+
+    /// For each of the [`schemes`](Self::schemes), whether it describes a token in `Authorization`.
+    pub(crate) fn token_schemes(&self) -> impl Iterator<Item = bool> {
+        self.verifiers
+            .iter()
+            .map(|(verifier, _)| verifier.place() == CredentialPlace::Authorization)
+    }
+
+    /// The `Vary` of a response that depends on the credential.
+    pub(crate) fn vary(&self) -> HeaderValue {
+        let widest = self.verifiers.iter().map(|(verifier, _)| verifier.place()).max();
+        HeaderValue::from_static(match widest {
+            Some(CredentialPlace::Authorization) => "authorization",
+            Some(CredentialPlace::AuthorizationOrApiKey) => "authorization, x-api-key",
+            Some(CredentialPlace::Anywhere) | None => "*",
+        })
+    }
+
     pub(crate) fn tenants(&self) -> Tenants {
         self.verifiers.iter().map(|(one, _)| one.tenants()).max().unwrap_or(Tenants::Never)
     }
@@ -279,9 +350,20 @@ fn check_given_prefixes(prefixes: &[&str], faults: &mut Vec<String>) {
     }
 }
 
-/// The token in `Authorization` after the scheme `Bearer`, whose case is ignored (RFC 9110, 11.1 and 11.4).
+/// The token in `Authorization` after the scheme `Bearer`.
 pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    token_of("Bearer", headers)
+}
+
+/// The token in `Authorization` after `scheme`, whose case is ignored (RFC 9110, 11.1 and 11.4).
+fn token_of<'a>(scheme: &str, headers: &'a HeaderMap) -> Option<&'a str> {
+    let (given, token) = scheme_and_token(headers)?;
+    given.eq_ignore_ascii_case(scheme).then_some(token)
+}
+
+/// The two parts of `Authorization`.
+pub(crate) fn scheme_and_token(headers: &HeaderMap) -> Option<(&str, &str)> {
     let credentials = headers.get(AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = credentials.trim().split_once([' ', '\t'])?;
-    scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_start())
+    Some((scheme, token.trim_start()))
 }

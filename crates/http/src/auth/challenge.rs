@@ -1,6 +1,7 @@
-//! Tells a client with a bearer token what is wrong with it, in `WWW-Authenticate` (RFC 6750, 3).
+//! Writes `WWW-Authenticate`: the schemes of a route, and what is wrong with a bearer token (RFC 6750, 3).
 
-use axum::http::HeaderValue;
+use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::{HeaderMap, HeaderValue};
 
 /// A reason may quote the token, and proxies refuse a response with long headers.
 const TEXT_BYTES_MAX: usize = 256;
@@ -18,6 +19,20 @@ pub(crate) fn insufficient_scope(grants: &[String]) -> HeaderValue {
     let is_valid =
         scope.len() <= TEXT_BYTES_MAX && grants.iter().all(|it| it.chars().all(is_plain));
     challenge("insufficient_scope", is_valid.then_some(("scope", &scope)))
+}
+
+/// Adds a challenge for each of `schemes` to `headers`, which have one for `Bearer`.
+pub(crate) fn name_schemes(
+    headers: &mut HeaderMap,
+    keeps_bearer: bool,
+    schemes: impl Iterator<Item = &'static str>,
+) {
+    if !keeps_bearer {
+        headers.remove(WWW_AUTHENTICATE);
+    }
+    for scheme in schemes {
+        headers.append(WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+    }
 }
 
 fn challenge(error: &str, more: Option<(&str, &str)>) -> HeaderValue {

@@ -1,4 +1,4 @@
-//! Rate limits for callers and addresses. Each node counts independently.
+//! Rate limits for callers, for addresses, and for all of them together. Each node counts independently.
 
 mod buckets;
 mod configured;
@@ -29,6 +29,7 @@ const FAILURES: Rate = Rate::per_second(10).burst(100);
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RateOptions {
     pub(crate) all: Option<Rate>,
+    pub(crate) total: Option<Rate>,
     pub(crate) failures: Option<Rate>,
 }
 
@@ -38,6 +39,8 @@ pub(crate) struct RateLimiter {
     proxies: Proxies,
     /// For all routes together.
     pub(crate) all: Option<Limit>,
+    /// For all routes and all clients together.
+    pub(crate) total: Option<Limit>,
     /// For credentials that were wrong in a costly check. Only these can stop the checks for a whole address.
     failures: Limit,
     /// For all other wrong credentials, such as a revoked key that a forgotten program still sends.
@@ -48,6 +51,8 @@ pub(crate) struct RateLimiter {
     callers: Arc<Buckets<CallerKey>>,
     addresses: Arc<Buckets<Option<IpAddr>>>,
     failed: Arc<Buckets<Option<IpAddr>>>,
+    /// Has only the bucket of the total, under no address.
+    everyone: Buckets<Option<IpAddr>>,
 }
 
 type CallerKey = (Arc<str>, Option<Arc<str>>);
@@ -58,12 +63,14 @@ impl RateLimiter {
             host: Arc::clone(host),
             proxies,
             all: options.all.map(|rate| Limit::new(0, rate)),
+            total: options.total.map(|rate| Limit::new(0, rate)),
             failures: Limit::new(0, options.failures.unwrap_or(FAILURES)),
             cheap_failures: Limit::new(1, options.failures.unwrap_or(FAILURES)),
             limits: AtomicU32::new(options.all.is_some().into()),
             callers: Arc::default(),
             addresses: Arc::default(),
             failed: Arc::default(),
+            everyone: Buckets::default(),
         }
     }
 
@@ -92,6 +99,37 @@ impl RateLimiter {
         taken.map_err(|(rate, wait)| {
             AccessError::RateLimited(format!("this {who} has exceeded its {rate}"), wait)
         })
+    }
+
+    /// Undoes a [`count`](Self::count), for a request that a limit of the whole node has refused.
+    pub(crate) fn give_back(&self, limits: &[Limit], caller: Option<&Principal>, request: &Parts) {
+        if limits.is_empty() {
+            return;
+        }
+        match caller {
+            Some(Principal { id, tenant, .. }) => {
+                self.callers.give_back(limits, &(id.clone(), tenant.clone()));
+            }
+            None => self.addresses.give_back(limits, &self.proxies.client(request)),
+        }
+    }
+
+    /// As [`count`](Self::count), and counts the request against the total too.
+    ///
+    /// The total is taken last, so a client beyond its own rate takes nothing from the others. A client that the
+    /// total refuses gets its own tokens back.
+    pub(crate) fn count_with_total(
+        &self,
+        limits: &[Limit],
+        caller: Option<&Principal>,
+        request: &Parts,
+    ) -> Result<(), AccessError> {
+        self.count(limits, caller, request)?;
+        let taken = self.everyone.take(self.total.as_slice(), &None, self.host.now());
+        if taken.is_err() {
+            self.give_back(limits, caller, request);
+        }
+        taken.map_err(total_exceeded)
     }
 
     /// Returns the client address that rate limits use.
@@ -134,6 +172,11 @@ impl RateLimiter {
             self.failed.report_to(node, "addresses with failed authentications");
         }
     }
+}
+
+fn total_exceeded((rate, wait): buckets::RateExceeded) -> AccessError {
+    let why = format!("the clients of this node have exceeded its total {rate}");
+    AccessError::RateLimited(why, wait)
 }
 
 fn too_many_failures((_, wait): buckets::RateExceeded) -> AccessError {

@@ -12,17 +12,20 @@ pub(crate) struct Invalid {
     pub(crate) field: Option<String>,
     /// What is wrong with it.
     pub(crate) detail: String,
+    /// True if the request cannot be read at all, as with a body that is not JSON. False for a wrong value.
+    #[serde(skip)]
+    pub(crate) is_malformed: bool,
 }
 
 impl Invalid {
     #[cold]
     pub(crate) fn header(header: &'static str, detail: impl Into<String>) -> Self {
-        Self { header: Some(header), field: None, detail: detail.into() }
+        Self { header: Some(header), field: None, detail: detail.into(), is_malformed: true }
     }
 
     #[cold]
     pub(crate) fn field(field: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { header: None, field: Some(field.into()), detail: detail.into() }
+        Self { header: None, field: Some(field.into()), detail: detail.into(), is_malformed: false }
     }
 
     /// The error for a client that sets a server-filled field.
@@ -34,7 +37,7 @@ impl Invalid {
     /// The error for a parameter of the query string in another encoding.
     #[cold]
     pub(crate) fn not_utf8(field: &str) -> Self {
-        Self::field(field, "is not percent-encoded UTF-8")
+        Self { is_malformed: true, ..Self::field(field, "is not percent-encoded UTF-8") }
     }
 
     #[cold]
@@ -44,7 +47,13 @@ impl Invalid {
 
     #[cold]
     pub(crate) fn body(detail: impl Into<String>) -> Self {
-        Self { header: None, field: None, detail: detail.into() }
+        Self { header: None, field: None, detail: detail.into(), is_malformed: false }
+    }
+
+    /// The error for a body that is not JSON, or a path that is not UTF-8.
+    #[cold]
+    pub(crate) fn malformed(detail: impl Into<String>) -> Self {
+        Self { is_malformed: true, ..Self::body(detail) }
     }
 
     /// The header or field and what is wrong, in one sentence.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::built_in::{BuiltIn, QueryParam, Reply};
 pub(crate) use self::events::EventsDescription;
+pub(crate) use self::problems::ErrorsDescription;
 use self::security::Security;
 use super::components::Components;
 use crate::auth::access::Access;
@@ -36,8 +37,12 @@ struct Document<'a> {
     access: &'a Access,
     security: Security<'a>,
     components: Components,
-    /// The schema of each error response.
+    /// The schema of a problem document.
     problem: Value,
+    /// The schema of the errors of the program's routes, unless they are problem documents.
+    error_body: Option<Value>,
+    /// The status of a message with invalid fields.
+    invalid_status: u16,
     /// The ids of the operations.
     ids: HashSet<String>,
     paths: Value,
@@ -51,13 +56,24 @@ pub(crate) fn write(
     events: &[EventsDescription<'_>],
     built_in: &[&BuiltIn],
     access: &Access,
+    errors: ErrorsDescription<'_>,
 ) -> String {
     let mut components = Components::default();
     let problem = components.built_in(PROBLEM);
+    let error_body = errors.body.map(|schema| components.reply(schema));
     let ids = operations.iter().map(|it| it.name.as_str()).chain(built_in.iter().map(|it| it.name));
     let (ids, security) = (ids.map(ToOwned::to_owned).collect(), Security::of(access));
-    let mut document =
-        Document { title, access, security, components, problem, ids, paths: object! {} };
+    let mut document = Document {
+        title,
+        access,
+        security,
+        components,
+        problem,
+        error_body,
+        invalid_status: errors.invalid_status,
+        ids,
+        paths: object! {},
+    };
     for operation in operations {
         let is_free = |path: &&String| !operations.iter().any(|own| has_shape(&own.path, path));
         messages::add(&mut document, operation, operation.answer_path.as_ref().filter(is_free));

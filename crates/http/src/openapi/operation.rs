@@ -12,6 +12,7 @@ use crate::openapi::route_path::{has_shape, path_faults, path_params};
 use crate::request::fields::Fields;
 use crate::response::page::PAGED;
 use crate::response::reply;
+use crate::schema::reply_schema::SchemaSource;
 use crate::schema::type_schema::{TypeSchema, Usage};
 
 /// The code and the kind of each rejection of a message, if its error type lists them.
@@ -101,26 +102,25 @@ struct MessageType {
     schema: fn(Usage) -> TypeSchema,
     schema_name: fn() -> Cow<'static, str>,
     has_reply: bool,
-    reply: fn(Usage) -> TypeSchema,
-    reply_name: fn() -> Cow<'static, str>,
+    reply: fn(SchemaSource, Usage) -> TypeSchema,
+    reply_source: SchemaSource,
     is_handled_by: fn(&Node) -> bool,
     annotated_fields: &'static [&'static str],
     rejections: Rejections,
 }
 
 impl Operation {
-    pub(crate) fn of<M>(path: &str, route: &RouteOptions) -> Self
+    pub(crate) fn of<M>(path: &str, route: &RouteOptions, reply_source: SchemaSource) -> Self
     where
         M: catga_core::Request + ToSchema,
-        M::Reply: ToSchema,
     {
         let message = MessageType {
             name: M::NAME,
             schema: TypeSchema::of::<M>,
             schema_name: M::name,
             has_reply: !reply::is_empty::<M::Reply>(),
-            reply: TypeSchema::of::<M::Reply>,
-            reply_name: <M::Reply as ToSchema>::name,
+            reply: TypeSchema::from_source::<M::Reply>,
+            reply_source,
             is_handled_by: Node::handles::<M>,
             annotated_fields: M::ANNOTATED_FIELDS,
             rejections: <M::Error as DomainError>::REJECTIONS,
@@ -139,7 +139,7 @@ impl Operation {
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
         Self {
             is_live: route.is_live,
-            is_paged: (message.reply_name)() == PAGED,
+            is_paged: (message.reply_source.name)() == PAGED,
             method: route.method.clone(),
             path: path.to_owned(),
             name: route.operation.clone().unwrap_or_else(|| (message.schema_name)().into_owned()),
@@ -157,7 +157,7 @@ impl Operation {
             fields: Arc::new(Fields::of(&schema)),
             annotated_fields: message.annotated_fields,
             schema,
-            reply: message.has_reply.then(|| (message.reply)(Usage::Other)),
+            reply: message.has_reply.then(|| (message.reply)(message.reply_source, Usage::Other)),
             rejections: message.rejections,
             handler: Handler::Elsewhere,
         }

@@ -25,11 +25,16 @@ pub(crate) fn path_faults(path: &str) -> Vec<String> {
         faults.push(format!("the path `{path}` has the segment `{segment}`: write `{meant}`"));
     }
     faults.extend(syntax_error(path).map(|why| format!("the path `{path}` {why}")));
-    let is_below = |reserved: &&str| path == *reserved || path.starts_with(&format!("{reserved}/"));
-    if BUILT_IN.iter().any(is_below) {
+    if is_reserved(path) {
         faults.push(reserved(path));
     }
     faults
+}
+
+/// True for a path that the server serves itself, and for those below it.
+pub(crate) fn is_reserved(path: &str) -> bool {
+    let mut rests = BUILT_IN.iter().filter_map(|reserved| path.strip_prefix(reserved));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 fn syntax_error(path: &str) -> Option<String> {

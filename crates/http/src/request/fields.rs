@@ -38,6 +38,8 @@ pub(crate) struct Shape {
     pub(crate) boolean: bool,
     pub(crate) integer: bool,
     pub(crate) number: bool,
+    /// True for an `Option`.
+    pub(crate) null: bool,
     /// An object, as JSON.
     pub(crate) object: bool,
     /// The items of a list.
@@ -50,6 +52,7 @@ pub(crate) const UNKNOWN: &Shape = &Shape {
     boolean: false,
     integer: false,
     number: false,
+    null: false,
     object: false,
     items: None,
 };
@@ -180,6 +183,7 @@ impl Shape {
                 "boolean" => self.boolean = true,
                 "integer" => self.integer = true,
                 "number" => self.number = true,
+                "null" => self.null = true,
                 "object" => self.object = true,
                 "array" => {
                     let items = self.items.get_or_insert_default();

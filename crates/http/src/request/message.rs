@@ -138,6 +138,25 @@ pub(crate) fn misspelt_field(
     (!params.fields.takes(misspelt.field.as_deref()?)).then_some(misspelt)
 }
 
+/// True if a message that was [`read`] has taken the value that `params` give to `name`.
+///
+/// serde refuses a field that is given twice, also by an alias, and skips an unknown name any number of times. The
+/// JSON of the message would not tell: it lacks a password, and may skip a `None`.
+pub(crate) fn reads_field(
+    draft: &mut dyn Draft,
+    body: &[u8],
+    params: &Params<'_>,
+    name: &str,
+) -> bool {
+    let mut twice = params.clone();
+    twice.nulls.push(name);
+    let body = without_mark(body);
+    // `read` may have needed `1` in place of `1.0`, and the error of that number would prove nothing.
+    let integers = whole_numbers::as_integers(body);
+    let mut bodies = [Some(body), integers.as_deref()].into_iter().flatten();
+    bodies.all(|body| attempt(draft, body, &twice, &RefCell::default(), None).is_err())
+}
+
 fn begins_an_object(body: &[u8]) -> bool {
     body.trim_ascii_start().first() == Some(&b'{')
 }
@@ -165,7 +184,7 @@ fn not_an_object(body: &[u8]) -> Invalid {
 fn not_json(body: &[u8], error: &Error) -> Invalid {
     let encoding = NotUtf8::of(body);
     let encoding = encoding.or_else(|| str::from_utf8(body).err().map(|_| NotUtf8::Unknown));
-    Invalid::body(match encoding {
+    Invalid::malformed(match encoding {
         Some(encoding) => format!("the body is not JSON: {encoding}"),
         None => format!("the body is not JSON: {error}"),
     })
@@ -191,7 +210,7 @@ fn attempt(
         return decode(draft, Source::Params(&mut params.iter()), &watch);
     }
     let mut json = serde_json::Deserializer::from_slice(body);
-    let source = if params.given.is_empty() {
+    let source = if params.given.is_empty() && params.nulls.is_empty() {
         Source::Body(&mut json)
     } else {
         Source::BodyAndPath(JsonWithParams { json: &mut json, params, contradictions: found })
@@ -227,7 +246,9 @@ fn diagnose(
     // Reading stops at the first missing field; this finds all on the outermost level.
     let body = serde_json::from_slice(body);
     let object: BTreeMap<String, IgnoredAny> = body.unwrap_or_default();
-    let is_given = |field: &String| object.contains_key(field) || params.get(field).is_some();
+    let is_given = |field: &String| {
+        object.contains_key(field) || params.get(field).is_some() || params.is_filled(field)
+    };
     let missing: Vec<_> = required.iter().filter(|field| !is_given(field)).collect();
     let (path, reason) = (place.get().map_or(".", String::as_str), error.to_string());
     if params.is_query && (!missing.is_empty() || missing_field(&reason).is_some()) {

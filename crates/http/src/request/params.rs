@@ -17,6 +17,7 @@ use crate::request::message::json_with_params::is_same;
 use crate::request::query_string::not_utf8;
 
 /// The parameters of a request, from the path and the query string.
+#[derive(Clone)]
 pub(crate) struct Params<'a> {
     pub(super) fields: &'a Fields,
     /// Sorted by name. Only lists and unknown parameters have more than one text.
@@ -27,6 +28,8 @@ pub(crate) struct Params<'a> {
     pub(crate) ignores_unknown_fields: bool,
     /// The names of the fields that the server filled from the credential.
     filled: Vec<&'a str>,
+    /// The names of the fields that the server set to null, since the request has no credential.
+    pub(super) nulls: Vec<&'a str>,
     /// The name of the field that a precondition has set.
     pub(crate) of_precondition: Option<&'a str>,
     /// The query string, if it may have a parameter that is not UTF-8.
@@ -65,6 +68,7 @@ impl<'a> Params<'a> {
             is_query: true,
             ignores_unknown_fields: false,
             filled: Vec::new(),
+            nulls: Vec::new(),
             of_precondition: None,
             doubtful: is_doubtful.then_some(query),
         }
@@ -78,6 +82,7 @@ impl<'a> Params<'a> {
             is_query: false,
             ignores_unknown_fields: false,
             filled: Vec::new(),
+            nulls: Vec::new(),
             of_precondition: None,
             doubtful: None,
         }
@@ -135,13 +140,24 @@ impl<'a> Params<'a> {
 
     /// Sets a server-filled field. Adds an error to `invalid` if the client also sent it.
     pub(crate) fn fill(&mut self, name: &'a str, text: &'a str, invalid: &mut Vec<Invalid>) {
+        self.refuse(name, invalid);
+        let at = self.given.partition_point(|(known, _)| &**known < name);
+        self.given.insert(at, (name.into(), text.into()));
+        self.filled.push(name);
+    }
+
+    /// As [`fill`](Self::fill), with null. Leaving the field out would admit its alias, or give it its default.
+    pub(crate) fn fill_null(&mut self, name: &'a str, invalid: &mut Vec<Invalid>) {
+        self.refuse(name, invalid);
+        self.nulls.push(name);
+    }
+
+    /// Replaces what the client has sent as `name` by an error.
+    fn refuse(&mut self, name: &str, invalid: &mut Vec<Invalid>) {
         if self.get(name).is_some() {
             invalid.push(Invalid::filled(name));
             self.given.retain(|(known, _)| known != name);
         }
-        let at = self.given.partition_point(|(known, _)| &**known < name);
-        self.given.insert(at, (name.into(), text.into()));
-        self.filled.push(name);
     }
 
     /// Sets a field to the version of a precondition. The body may repeat it.
@@ -151,7 +167,7 @@ impl<'a> Params<'a> {
     }
 
     pub(crate) fn is_filled(&self, name: &str) -> bool {
-        self.filled.contains(&name)
+        self.filled.contains(&name) || self.nulls.contains(&name)
     }
 
     /// The text of the field `name`, if it is given.
@@ -162,7 +178,9 @@ impl<'a> Params<'a> {
 
     /// The parameter at `index` of a command.
     pub(crate) fn at(&self, index: usize) -> Option<(&str, ParamValue<'_>)> {
-        let (name, text) = self.given.get(index)?;
+        let Some((name, text)) = self.given.get(index) else {
+            return Some((self.nulls.get(index - self.given.len())?, ParamValue::NULL));
+        };
         Some((name, ParamValue::one(self.fields, name, text)))
     }
 
@@ -172,7 +190,9 @@ impl<'a> Params<'a> {
         let given = given.map(|given| (&*given[0].0, given));
         let lists = self.fields.required_lists().filter(|_| self.is_query);
         let empty = lists.filter(|name| self.get(name).is_none()).map(|name| (name, &[][..]));
-        given.chain(empty).map(|(name, given)| (name, ParamValue::all(self.fields, name, given)))
+        let nulls = self.nulls.iter().map(|name| (*name, ParamValue::NULL));
+        let texts = given.chain(empty);
+        nulls.chain(texts.map(|(name, given)| (name, ParamValue::all(self.fields, name, given))))
     }
 
     /// The parameters that the schema of the message does not have.

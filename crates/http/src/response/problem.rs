@@ -1,5 +1,6 @@
 //! Turns faults, rejections and invalid requests into responses with problem details.
 
+mod accessors;
 pub(crate) mod fault_status;
 
 use std::fmt;
@@ -16,6 +17,12 @@ use serde::Serialize;
 use crate::base::invalid::Invalid;
 use crate::response::side_effects;
 
+/// The media type of a problem document.
+pub(crate) const MEDIA_TYPE: &str = "application/problem+json";
+
+/// The `WWW-Authenticate` of a 401 that names no reason.
+pub(crate) const DEFAULT_CHALLENGE: HeaderValue = HeaderValue::from_static("Bearer");
+
 /// The supported content codings, as `Accept-Encoding` lists them.
 pub(crate) const CODINGS: &str = "gzip, deflate";
 
@@ -30,6 +37,7 @@ tokio::task_local! {
 /// An error response: problem details (RFC 9457).
 ///
 /// An axum handler that returns it responds like a message route. `?` converts a failure or a fault.
+/// [`Routes::error_body`](crate::Routes::error_body) makes another body from it.
 ///
 /// ```
 /// use catga::axum::http::StatusCode;
@@ -113,6 +121,20 @@ impl Problem {
         self.body.retryable &= self.body.outcome == "unknown";
         self.status = side_effects::unrepeated(self.status);
         (self.body.outcome, self.body.status) = ("unknown", self.status.as_u16());
+        self
+    }
+
+    /// True if the request was readable, and only the fields of its message are wrong.
+    pub(crate) fn is_about_fields(&self) -> bool {
+        let errors = &self.body.errors;
+        self.status == StatusCode::BAD_REQUEST
+            && !errors.is_empty()
+            && errors.iter().all(|error| !error.is_malformed)
+    }
+
+    pub(crate) fn with_status(mut self, status: StatusCode) -> Self {
+        self.status = status;
+        self.body.status = status.as_u16();
         self
     }
 
@@ -235,7 +257,7 @@ impl Problem {
         let mut response = Response::new(Body::from(self.to_json()));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
         if self.status == StatusCode::SERVICE_UNAVAILABLE
             || self.status == StatusCode::TOO_MANY_REQUESTS
         {
@@ -244,13 +266,13 @@ impl Problem {
         if let Some(challenge) = self.challenge.clone() {
             headers.insert(WWW_AUTHENTICATE, challenge);
         } else if self.status == StatusCode::UNAUTHORIZED {
-            headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+            headers.insert(WWW_AUTHENTICATE, DEFAULT_CHALLENGE);
         }
         if self.body.code == UNSUPPORTED_CODING {
             // On no other 415: it distinguishes codings from media types (RFC 9110, 12.5.3).
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static(CODINGS));
         }
-        // For `side_effects::correct`, and for the observer.
+        // For `side_effects::correct`, for the program's `ErrorBody`, and for the observer.
         response.extensions_mut().insert(self);
         response
     }

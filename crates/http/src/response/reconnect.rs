@@ -16,6 +16,7 @@ use axum::response::Response;
 use crate::Problem;
 use crate::base::middleware::{Next, from_fn};
 use crate::base::trace::trace_of;
+use crate::response::error_style::{ErrorBody, own_json_of};
 use crate::response::problem::current_trace;
 use crate::response::sse;
 
@@ -23,6 +24,20 @@ const PROBLEM_BYTES_MAX: usize = 64 << 10;
 
 const TEMPORARY: [StatusCode; 3] =
     [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE, StatusCode::GATEWAY_TIMEOUT];
+
+/// An extension of a response whose stream has only a problem.
+#[derive(Clone, Copy)]
+pub(super) struct RefusalStream {
+    /// When the browser connects again.
+    retry_ms: u64,
+}
+
+impl RefusalStream {
+    /// The whole stream, with the JSON of its `problem`.
+    pub(super) fn text(self, problem: &str) -> String {
+        format!("retry: {}\n\n{}", self.retry_ms, sse::problem_of_json(problem))
+    }
+}
 
 /// The response of a node that takes no requests at the moment.
 pub(crate) fn refusal(problem: Problem, request: &Request) -> Response {
@@ -59,9 +74,16 @@ async fn answer(request: Request, next: Next) -> Response {
     let json = if is_problem {
         let bytes = to_bytes(std::mem::take(response.body_mut()), PROBLEM_BYTES_MAX).await;
         String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned()
+    } else if let Some(json) = own_json_of(&response) {
+        json
     } else {
         let (why, trace) = ("the stream is refused for now", trace.unwrap_or_else(current_trace));
-        Problem::new(response.status(), "stream-refused", why, trace).retryable().to_json()
+        let problem = Problem::new(response.status(), "stream-refused", why, trace).retryable();
+        let json = problem.to_json();
+        // The program's body is yet to be made from this problem.
+        response.extensions_mut().remove::<ErrorBody>();
+        response.extensions_mut().insert(problem);
+        json
     };
     as_stream(&json, response)
 }
@@ -80,9 +102,9 @@ fn as_stream(problem: &str, refused: Response) -> Response {
     let (mut head, _) = refused.into_parts();
     let wait = head.headers.remove(RETRY_AFTER);
     let seconds: u64 = wait.and_then(|wait| wait.to_str().ok()?.parse().ok()).unwrap_or(1);
-    let (retry, event) = (seconds.max(1).saturating_mul(1000), sse::problem_of_json(problem));
-    let (stream, body) =
-        sse::response(Body::from(format!("retry: {retry}\n\n{event}"))).into_parts();
+    let refusal = RefusalStream { retry_ms: seconds.max(1).saturating_mul(1000) };
+    let (stream, body) = sse::response(Body::from(refusal.text(problem))).into_parts();
+    head.extensions.insert(refusal);
     head.status = stream.status;
     head.headers.remove(CONTENT_LENGTH);
     head.headers.remove(CONTENT_ENCODING);

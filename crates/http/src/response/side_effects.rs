@@ -1,14 +1,14 @@
 //! Corrects the failures of the program's axum routes and tower layers after a side effect, such as a command.
 
-use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
-use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
+use axum::http::header::RETRY_AFTER;
 use axum::response::Response;
 use catga_core::SideEffects;
 
 use crate::Problem;
 use crate::base::middleware::Next;
+use crate::response::error_style::{problem_in, replace_problem};
 
 /// Replaces 503, which tells a proxy that it may send the request to another node.
 pub(super) fn unrepeated(status: StatusCode) -> StatusCode {
@@ -33,15 +33,10 @@ pub(crate) fn correct(response: &mut Response) {
         *response.status_mut() = status;
         response.headers_mut().remove(RETRY_AFTER);
     }
-    // A layer may have compressed the problem, or replaced it by a page.
-    if let Some(problem) = response.extensions().get::<Problem>()
-        && response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/problem+json")
+    if let Some(problem) = problem_in(response)
         && let corrected = problem.clone().with_unknown_outcome()
         && corrected.to_json() != problem.to_json()
     {
-        response.headers_mut().remove(CONTENT_ENCODING);
-        response.headers_mut().remove(CONTENT_LENGTH);
-        *response.body_mut() = Body::from(corrected.to_json());
-        response.extensions_mut().insert(corrected);
+        replace_problem(response, corrected);
     }
 }

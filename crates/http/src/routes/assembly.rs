@@ -10,6 +10,7 @@ use catga_host::BoxFuture;
 use catga_runtime::Node;
 
 use super::drain_gate::{DrainGate, close_connections};
+use super::errors::styled;
 use super::merging::{merged, refuse_personal};
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
@@ -17,7 +18,7 @@ use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::who_am_i::About;
 use crate::admin::{cluster_status, health};
-use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded};
+use crate::auth::access::{Access, Audience, Guard, NEEDS_CALLERS, guarded, within_slots};
 use crate::auth::layer_probe::LayerProbe;
 use crate::auth::layer_recheck::LayerRecheck;
 use crate::auth::principal::private_for_principals;
@@ -65,6 +66,7 @@ impl Routes {
         let operations: Vec<_> = self.routes.iter().map(|route| &route.operation).collect();
         let built_in = admin::operations();
         let mut faults = self.conflicts(&built_in, true);
+        faults.extend(self.errors.fault());
         faults.extend(self.events.iter().flat_map(|events| path_faults(&events.path)));
         check(None, &operations, &built_in, faults).err().map(|error| error.0).unwrap_or_default()
     }
@@ -75,6 +77,7 @@ impl Routes {
         settings: &RouteSettings,
     ) -> Result<Routers, RoutesError> {
         let mut settings = RouteSettings { principal: self.principal.take(), ..settings.clone() };
+        settings.errors = self.errors.style.clone();
         let applied = node.configured_settings().map(|all| settings.streams.apply(&all.http));
         let mut faults = Vec::from_iter(applied.and_then(Result::err).map(|it| it.to_string()));
         let has_layers = !self.layers.is_empty();
@@ -122,6 +125,7 @@ impl Routes {
             faults[last].push_str("; add `Routes::callers`");
         }
         faults.extend(self.exports_fault(node, access));
+        faults.extend(self.errors.fault());
         if !access.has_operators() {
             self.events.retain(|events| !events.policy.for_operators);
             self.routes.retain(|route| !route.operation.policy.for_operators);
@@ -139,8 +143,17 @@ impl Routes {
         built_in.extend(admin::unreserved_operations(&operations, &self.aggregates));
         built_in.retain(|operation| access.has_operators() || !operation.for_operators);
         let events: Vec<_> = self.events.iter().map(|it| it.description()).collect();
+        let errors = self.errors.description();
         Ok([&built_in[..], &[]].map(|built_in| {
-            document::write(&self.title, &self.version, &operations, &events, built_in, access)
+            document::write(
+                &self.title,
+                &self.version,
+                &operations,
+                &events,
+                built_in,
+                access,
+                errors,
+            )
         }))
     }
 
@@ -153,7 +166,7 @@ impl Routes {
     }
 
     /// The routes of messages and events.
-    fn paths(&self) -> impl Iterator<Item = (&Method, &str)> {
+    pub(super) fn paths(&self) -> impl Iterator<Item = (&Method, &str)> {
         let messages = self.routes.iter().map(|route| &route.operation);
         let messages = messages.map(|it| (&it.method, it.path.as_str()));
         messages.chain(self.events.iter().map(|it| (&Method::GET, it.path.as_str())))
@@ -183,6 +196,7 @@ impl Assembly {
             of_program.add(router.clone().with_state(node.clone()));
         }
         let shards = routes.shards.take();
+        let error_body = routes.body_layer();
         let mut regular = self.service_routes(routes, documents, &of_program)?;
         access.rates.report_to(node, access.callers.is_some());
         let mut probe = None;
@@ -192,7 +206,8 @@ impl Assembly {
                 layers.iter().fold(router.with_state(()), |router, layer| layer(router))
             };
             let recheck = LayerRecheck::new(access.clone(), settings.principal.clone(), layered);
-            regular = layered(regular)
+            // The layers see the final body of an error, and may compress it.
+            regular = layered(error_body.around(regular))
                 .layer(from_fn_with_state((outer.clone(), recheck), observe_layers));
             // A layer may refuse too.
             regular = reconnect::allow(regular);
@@ -211,7 +226,12 @@ impl Assembly {
         let regular = merged(vec![regular, always(of_program.place(&pages))])?;
         let close = |router| close_connections(router, settings.drain.clone());
         let regular = close(fallback::reject_methods(regular, outer));
-        Ok(Routers { regular, spare, plain: close(plain_router(always(health))) })
+        let plain = close(plain_router(always(health)));
+        Ok(Routers {
+            regular: error_body.around(regular),
+            spare: error_body.around(spare),
+            plain: error_body.around(plain),
+        })
     }
 
     /// All routes but those of probes and peers.
@@ -307,8 +327,10 @@ impl Assembly {
         if let Some(reader) = self.settings.principal.clone() {
             router = router.layer(from_fn_with_state(reader, private_for_principals));
         }
+        let router = within_slots(router, Guard::new(&self.access, audience));
         let traced = from_fn_with_state(self.observer.clone(), own_routes::trace);
-        self.drain_gate().guard(self.guarded(router, audience).layer(traced))
+        let router = styled(self.guarded(router, audience), &self.settings.errors);
+        self.drain_gate().guard(router.layer(traced))
     }
 
     fn built_in(&self, router: Router) -> Router {

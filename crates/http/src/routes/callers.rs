@@ -13,6 +13,7 @@ use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::shared_keys::GuestKeys;
+use crate::auth::slots::Slots;
 use crate::{Authentication, Rate};
 
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
@@ -26,13 +27,14 @@ pub(super) struct AccessOptions {
     ids_are_global: bool,
     has_open_api_page: bool,
     has_open_metrics: bool,
-    rates: RateOptions,
+    pub(super) rates: RateOptions,
+    pub(super) concurrent_requests: Option<usize>,
 }
 
 impl Routes {
-    /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, `Certificates`, or an
-    /// [`Authenticator`](crate::Authenticator) of the program. Call it once for each kind, file of keys or issuer. The
-    /// first kind whose credential is in the request decides.
+    /// Authenticates callers by one kind of credential: [`ApiKeys`](crate::ApiKeys), `Tokens`, `Certificates`, the
+    /// program's [own tokens](Authentication::token), or an [`Authenticator`](crate::Authenticator). Call it once for
+    /// each kind, file of keys or issuer. The first kind whose credential is in the request decides.
     ///
     /// Every route then needs a caller, unless it is [open](crate::Route::open). OpenAPI needs a caller or the
     /// admin token. Metrics and status need an operator, or a caller with the grant `catga:metrics`. Probes stay open.
@@ -79,7 +81,7 @@ impl Routes {
     /// some messages use another name.
     ///
     /// It is an error at the start if no message has the field. So is a route that is not exempt, if it
-    /// - has the field and is open or for operators,
+    /// - has the field and is for operators, or is open without a `tenant_is` of its own,
     /// - has the field in a nested type, hidden from its schema, or in another spelling, such as `tenant_id` for `tenant`,
     /// - serves events, and its query lacks the field.
     ///
@@ -118,6 +120,8 @@ impl Routes {
 
     /// Limits the requests to all routes together per caller, or per address for anonymous requests. Further requests
     /// get 429 with `Retry-After`. Each node counts independently. Probes and operators are not limited.
+    ///
+    /// [`total_rate`](Self::total_rate) limits all clients together.
     pub fn rate(mut self, rate: Rate) -> Self {
         self.access.rates.all = Some(rate);
         self
@@ -195,16 +199,19 @@ impl AccessOptions {
             &of_settings(FAILURES_WITHOUT_CALLERS, &http.failed_authentications.all())
                 .unwrap_or_else(|| format!("`Routes::failed_authentications` {NEEDS_CALLERS}")),
         );
-        faults.extend(
-            [self.rates.all, self.rates.failures].into_iter().flatten().filter_map(Rate::fault),
+        check(
+            self.concurrent_requests == Some(0),
+            "`Routes::concurrent_requests(0)` admits no request; the limit must be at least 1",
         );
+        let rates = [self.rates.all, self.rates.total, self.rates.failures];
+        faults.extend(rates.into_iter().flatten().filter_map(Rate::fault));
         if settings.principal.is_some() && node.cluster().trusts_network() {
             tracing::warn!(
                 "with `trust_network`, any client can join the cluster, also through a proxy, and act as any \
                  principal; set CLUSTER_SECRET or TLS"
             );
         }
-        let callers = has_callers.then(|| Callers::start(self.callers, node.host(), faults));
+        let callers = has_callers.then(|| Callers::start(self.callers, node, faults));
         let has_calls = node.exports().has_calls();
         if has_calls && callers.as_ref().is_some_and(|it| it.has_prefix(APPLICATION_PREFIX)) {
             faults.push(format!(
@@ -226,6 +233,7 @@ impl AccessOptions {
             |is_open: bool, closed| if has_callers && !is_open { closed } else { Audience::Anyone };
         Arc::new(Access {
             rates: RateLimiter::new(node.host(), self.rates, settings.proxies.clone()),
+            slots: self.concurrent_requests.map(|most| Slots::start(node, most)),
             host: Arc::clone(node.host()),
             tracer: node.tracer().cloned(),
             fault_texts: node.fault_texts(),

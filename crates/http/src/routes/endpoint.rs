@@ -45,6 +45,7 @@ use crate::request::coding;
 use crate::request::coding::CodingError;
 use crate::request::fields::Fields;
 use crate::request::preconditions::{self, PreconditionFailed};
+use crate::response::error_style::ErrorStyle;
 use crate::response::etag::EntityTag;
 use crate::response::location::set_location;
 use crate::response::page;
@@ -76,8 +77,10 @@ pub(crate) struct Endpoint {
     checks_spelling: AtomicBool,
     body_wait: Duration,
     principal: Option<PrincipalReader>,
+    errors: ErrorStyle,
     guard: Arc<Guard>,
     caller_fields: CallerFields,
+    has_optional_caller: bool,
     /// True if a reply links to its next page, which a link cannot request with a body.
     is_paged: bool,
     key_retention: Option<Duration>,
@@ -139,7 +142,7 @@ impl Endpoint {
         let Assembly { node, title, observer, access, settings, .. } = assembly;
         let Operation { method, path, policy, message, .. } = operation;
         let usual = if operation.creates { StatusCode::CREATED } else { StatusCode::OK };
-        let guard = || Guard::new(access, policy.audience()).needing(message, &policy.grants);
+        let guard = || Guard::of_route(access, message, policy);
         Self {
             observer: observer.clone(),
             metrics: observer.route(method, path, usual),
@@ -154,9 +157,11 @@ impl Endpoint {
             ignores_unknown_fields: operation.ignores_unknown_fields,
             checks_spelling: (operation.has_body && !operation.ignores_unknown_fields).into(),
             body_wait: settings.body_wait,
-            principal: settings.principal.clone(),
+            principal: policy.principal(settings.principal.as_ref()),
+            errors: settings.errors.clone(),
             guard: Arc::new(guard().limited_to(policy.rate)),
             caller_fields: policy.fields.clone(),
+            has_optional_caller: policy.has_optional_caller(),
             is_paged: operation.is_paged && !operation.has_body,
             key_retention: operation.key_retention,
             keys: operation.is_command.then(|| {
@@ -229,6 +234,10 @@ impl Endpoint {
         if headers.context().principal.is_some() || self.guard.is_for_operators() {
             keep_private(&mut response);
         }
+        if self.has_optional_caller {
+            self.guard.access.vary_by_credential(&mut response);
+        }
+        self.guard.name_schemes(&mut response);
         info.message = report.map(|report| report.message_id);
         metrics.record(&mut response, started, &info);
         response
@@ -259,6 +268,8 @@ impl Endpoint {
         } else {
             bytes::Bytes::new()
         };
+        // Only now, so that a client who sends its body slowly holds no slot.
+        let _slot = self.guard.take_slot(admitted.caller(), parts)?;
         pending.owed_since = match self.saga {
             Some(_) => None,
             None => pending.owed_since.or_else(|| Some(node.host().now())),
@@ -387,7 +398,7 @@ impl Endpoint {
     fn problem(&self, error: CallError, is_repeatable: bool, trace: u128) -> Problem {
         match error {
             CallError::Access(error) => error.problem(trace),
-            CallError::Invalid(errors) => Problem::invalid(errors, trace),
+            CallError::Invalid(errors) => self.errors.set_status(Problem::invalid(errors, trace)),
             CallError::Body(error) => error.problem(trace),
             CallError::Coding(error) => error.problem(trace),
             CallError::Precondition(failed) => failed.problem(trace),
@@ -396,7 +407,9 @@ impl Endpoint {
                 Problem::rejection(&error, trace).with_unknown_outcome()
             }
             CallError::Domain(error) => Problem::rejection(&error, trace),
-            CallError::Fault(fault) => self.guard.problem(&fault, is_repeatable, trace),
+            CallError::Fault(fault) => {
+                self.errors.set_status(self.guard.problem(&fault, is_repeatable, trace))
+            }
             CallError::AfterSideEffects(error) => {
                 self.problem(*error, is_repeatable, trace).with_unknown_outcome()
             }

@@ -27,6 +27,7 @@ use crate::observer::{Observer, RequestInfo, RouteMetrics};
 use crate::request::call_headers::CallHeaders;
 use crate::request::detached::detached;
 use crate::request::preconditions;
+use crate::response::error_style::ErrorStyle;
 use crate::response::page::link_next;
 use crate::response::reply::{json_bytes, keep_private, set_position};
 use crate::response::sse;
@@ -40,11 +41,13 @@ pub(crate) struct EventRoute {
     metrics: RouteMetrics,
     guard: Arc<Guard>,
     principal: Option<PrincipalReader>,
+    errors: ErrorStyle,
     streams: Arc<StreamLimiter>,
     writers: EventWriters,
     key: KeyShape,
     check: Option<Box<dyn StreamCheck>>,
     is_for_any_tenant: bool,
+    has_optional_caller: bool,
     /// The path, if the program has not said who may read.
     unguarded: Option<Arc<str>>,
 }
@@ -76,18 +79,20 @@ impl EventRoute {
         check: Option<Box<dyn StreamCheck>>,
         assembly: &Assembly,
     ) -> Arc<Self> {
-        let guard = Guard::new(&assembly.access, policy.audience()).needing(path, &policy.grants);
+        let guard = Guard::of_route(&assembly.access, path, policy);
         Arc::new(Self {
             observer: assembly.observer.clone(),
             metrics: assembly.observer.route(&Method::GET, path, StatusCode::OK),
             guard: Arc::new(guard.limited_to(policy.rate)),
-            principal: assembly.settings.principal.clone(),
+            principal: policy.principal(assembly.settings.principal.as_ref()),
+            errors: assembly.settings.errors.clone(),
             streams: assembly.streams(),
             writers,
             key,
             unguarded: (check.is_none() && !policy.is_open).then(|| path.into()),
             check,
             is_for_any_tenant: policy.is_for_any_tenant,
+            has_optional_caller: policy.has_optional_caller(),
         })
     }
 
@@ -99,6 +104,10 @@ impl EventRoute {
         let answered = Box::pin(self.answer(request, headers, trace)).await;
         let mut response = answered.unwrap_or_else(Problem::into_response);
         set_position(&mut response, self.node().position());
+        if self.has_optional_caller {
+            self.guard.access.vary_by_credential(&mut response);
+        }
+        self.guard.name_schemes(&mut response);
         response.headers_mut().append(VARY, HeaderValue::from_static("accept"));
         keep_private(&mut response);
         self.metrics.record(&mut response, started, &info);
@@ -116,6 +125,8 @@ impl EventRoute {
         trace: u128,
     ) -> Result<Response, Problem> {
         let admitted = self.guard.admit(&request).await.map_err(|error| error.problem(trace))?;
+        let slot = self.guard.take_slot(admitted.caller(), &request);
+        let _slot = slot.map_err(|error| error.problem(trace))?;
         admitted.write_to(&mut headers, &self.guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&request.headers));
@@ -132,7 +143,7 @@ impl EventRoute {
         let last =
             sse::last_id::<HistoryCursor>(&request.headers).map_err(|error| invalid.push(error));
         let (Ok(stream), Ok(last), true) = (stream, last, invalid.is_empty()) else {
-            return Err(Problem::invalid(invalid, trace));
+            return Err(self.errors.set_status(Problem::invalid(invalid, trace)));
         };
         let (after, mut context) = (last.or(after), headers.context().clone());
         let incarnation = self.node().position().incarnation;
@@ -164,7 +175,7 @@ impl EventRoute {
 
     async fn stream(&self, request: &mut Parts) -> Result<StreamName, Invalid> {
         let path = RawPathParams::from_request_parts(request, &()).await;
-        let path = path.map_err(|_| Invalid::body("the path is not UTF-8"))?;
+        let path = path.map_err(|_| Invalid::malformed("the path is not UTF-8"))?;
         let values: Vec<_> = path.iter().map(|(_, text)| text).collect();
         Ok(StreamName::new(self.writers.category, &self.key.key(&values)?))
     }
@@ -275,7 +286,7 @@ impl AdmittedRequest {
             let mut reader = reader?;
             Some(match reader.next().await.transpose()? {
                 Ok(event) => (event, Some(reader)),
-                Err(problem) => (sse::problem(&problem), None),
+                Err(problem) => (reader.reader.route.errors.last_event(&problem), None),
             })
         });
         Ok(open.respond(&first, Box::pin(events)))

@@ -9,8 +9,8 @@ use utoipa::ToSchema;
 
 use self::verdict::{doubt, says_no, unclear_reply};
 use super::policy_faults::policy_faults;
+use super::route::reply_source;
 use super::{Assembly, Routes};
-use crate::Route;
 use crate::auth::access::{Access, Policy};
 use crate::base::handler::Handler;
 use crate::openapi::document::EventsDescription;
@@ -18,6 +18,7 @@ use crate::openapi::operation::Operation;
 use crate::openapi::route_path::{has_shape, path_faults, path_params};
 use crate::routes::endpoint::{Doubt, Endpoint, ReplyCheck, StreamCheck};
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
+use crate::{ReplySchema, Routable, Route};
 
 type MakeCheck = Box<dyn FnOnce(&Operation, &Assembly) -> Box<dyn StreamCheck> + Send + Sync>;
 
@@ -85,34 +86,31 @@ impl Routes {
     /// Routes::new("Shop").events_where::<Order, _>("/orders/{orderId}/events", role, |role| role == "owner")
     /// # }
     /// ```
-    pub fn events_where<A: Aggregate, Q>(
+    pub fn events_where<A: Aggregate, Q: Query + ToSchema>(
         self,
         path: &str,
-        query: Route<Q>,
+        query: impl Routable<Q, Reply: ReplySchema<impl Sized>>,
         admits: fn(&Q::Reply) -> bool,
-    ) -> Self
-    where
-        Q: Query + ToSchema,
-        Q::Reply: ToSchema,
-    {
+    ) -> Self {
         self.checked_events::<A, Q>(path, query, admits, None)
     }
 
-    fn checked_events<A: Aggregate, Q: Query<Reply: ToSchema> + ToSchema>(
+    fn checked_events<A: Aggregate, Q: Query + ToSchema>(
         mut self,
         path: &str,
-        query: Route<Q>,
+        query: impl Routable<Q, Reply: ReplySchema<impl Sized>>,
         admits: fn(&Q::Reply) -> bool,
         doubt: Option<Doubt<Q>>,
     ) -> Self {
-        let Route { options, typed } = query;
+        let reply = reply_source(&query);
+        let Route { options, typed } = query.into();
         let make: MakeCheck = Box::new(move |query, assembly| {
             let endpoint = Endpoint::new(query, Box::new(typed), assembly);
             // Only now is it known whether `tenant_field` fills a field.
             let doubt = doubt.filter(|_| query.policy.fields.names().next().is_some());
             Box::new(ReplyCheck { endpoint, admits, doubt })
         });
-        let check = Some((Operation::of::<Q>(path, &options), make));
+        let check = Some((Operation::of::<Q>(path, &options, reply), make));
         self.events.push(EventsOperation {
             policy: options.policy,
             check,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
@@ -22,6 +23,7 @@ use crate::base::trace::new_trace;
 use crate::calls::{call_headers, http_headers};
 use crate::observer::{RequestInfo, RouteMetrics};
 use crate::request::{body, preconditions};
+use crate::response::problem::DEFAULT_CHALLENGE;
 use crate::{Problem, ShardAccess};
 
 pub(super) const PATH: &str = "/catga/call/{name}";
@@ -121,6 +123,10 @@ impl ExportRoute {
                 *response.status_mut() =
                     StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
                 *response.headers_mut() = http_headers(&headers);
+                // A handler has rejected the call as `Unauthenticated`. Each 401 needs a challenge (RFC 9110, 15.5.2).
+                if response.status() == StatusCode::UNAUTHORIZED {
+                    response.headers_mut().insert(WWW_AUTHENTICATE, DEFAULT_CHALLENGE);
+                }
                 response
             }
             Err(problem) => problem.into_response(),
@@ -162,7 +168,7 @@ impl ExportRoute {
             return shards.caller(head);
         }
         match (self.guard.admit(head).await?, &self.guard.access.callers) {
-            (AdmittedClient::Caller(caller), Some(callers)) if caller.tenant.is_none() => {
+            (AdmittedClient::Caller(caller, _), Some(callers)) if caller.tenant.is_none() => {
                 Ok(callers.without_prefix(&caller.id).to_owned())
             }
             _ => Err(AccessError::Denied(

@@ -9,23 +9,29 @@ use crate::openapi::operation::Operation;
 pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut Vec<String>) {
     let Operation { method, path, message, fields, policy, .. } = operation;
     let mut add = |fault: &str| faults.push(format!("{method} {path}: {fault}"));
-    let CallerFields { caller, tenant } = &policy.fields;
+    let CallerFields { caller, tenant, token } = &policy.fields;
     if policy.is_open && policy.for_operators {
-        add("`.open()` contradicts `.for_operators()`; remove one");
+        let option = policy.opening_option();
+        add(&format!("`.{option}()` contradicts `.for_operators()`; remove one"));
     }
     if let Some(fault) = policy.rate.and_then(Rate::fault) {
         add(&fault);
     }
     let given = [
-        ("needs", !policy.grants.is_empty()),
-        ("caller_is", caller.is_some()),
-        ("tenant_is", tenant.is_some()),
+        (!policy.grants.is_empty()).then_some(("needs", None)),
+        caller.as_deref().map(|field| ("caller_is", Some(field))),
+        tenant.as_deref().map(|field| ("tenant_is", Some(field))),
+        token.as_deref().map(|field| ("token_is", Some(field))),
     ];
-    for (option, _) in given.into_iter().filter(|(_, is_given)| *is_given) {
-        if access.callers.is_none() {
+    for (option, field) in given.into_iter().flatten() {
+        if policy.is_anonymous {
+            add(&format!("`.anonymous()` contradicts `.{option}(…)`; remove one"));
+        } else if access.callers.is_none() {
             add(&format!("`.{option}(…)` {NEEDS_CALLERS}"));
         } else if policy.is_open {
-            add(&format!("`.open()` contradicts `.{option}(…)`; remove one"));
+            if let Some(remedy) = remedy_for_guests(operation, field) {
+                add(&format!("`.open()` contradicts `.{option}(…)`; {remedy}"));
+            }
         } else if policy.for_operators {
             add(&format!("`.for_operators()` contradicts `.{option}(…)`; remove one"));
         }
@@ -35,6 +41,9 @@ pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut
     }
     for name in policy.fields.names() {
         match fields.by_name.get(name).map(|field| &field.shape) {
+            Some(shape) if token.as_deref() == Some(name) && !shape.text => {
+                add(&format!("the field `{name}` cannot hold a token; make it a `Password`"));
+            }
             Some(shape) if shape.items.is_some() || shape.object => {
                 add(&format!("the field `{name}` cannot hold an id; make it a text or a number"));
             }
@@ -49,6 +58,19 @@ pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut
     if caller.is_some() && caller == tenant {
         add("`.caller_is(…)` and `.tenant_is(…)` name the same field");
     }
+    if let Some(field) = token {
+        if caller == token || tenant == token {
+            add(&format!("`.token_is(…)` and another option both fill `{field}`"));
+        }
+        if operation.path_params().contains(&field.as_str()) {
+            add(&format!("take `{field}` out of the path, since logs would show the token"));
+        }
+        if access.callers.as_ref().is_some_and(|callers| !callers.may_take_tokens()) {
+            add(
+                "`.token_is(…)` needs callers with a token in `Authorization`; add `Authentication::token`",
+            );
+        }
+    }
     match (access.callers.as_ref().map(|callers| callers.tenants()), caller, tenant) {
         (Some(Tenants::Present), Some(_), None) if !access.ids_are_global => {
             add("callers of different tenants may have the same id; add `.tenant_is(…)` beside \
@@ -58,5 +80,20 @@ pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut
             add("`.tenant_is(…)` needs callers with tenants; add `Tokens::tenant`");
         }
         _ => {}
+    }
+}
+
+/// What to change so that an open route with an option can serve a guest; none if it can. The option fills `field`.
+fn remedy_for_guests(operation: &Operation, field: Option<&str>) -> Option<String> {
+    let Some(field) = field else { return Some("remove one".to_owned()) };
+    // A missing field has an error of its own.
+    if !operation.fields.by_name.get(field)?.shape.null {
+        Some(format!(
+            "make `{field}` an `Option`, which is `None` for a guest, or remove `.open()`"
+        ))
+    } else if operation.path_params().contains(&field) {
+        Some(format!("take `{field}` out of the path, since a guest has none, or remove `.open()`"))
+    } else {
+        None
     }
 }

@@ -4,9 +4,10 @@ use std::time::Duration;
 use axum::http::Method;
 use catga_core::{Command, Query};
 
-use crate::Rate;
 use crate::openapi::operation::RouteOptions;
 use crate::routes::endpoint::Typed;
+use crate::schema::reply_schema::SchemaSource;
+use crate::{Rate, ReplySchema};
 
 /// A message and how to serve it, for [`Routes::route`](crate::Routes::route).
 ///
@@ -16,6 +17,28 @@ use crate::routes::endpoint::Typed;
 pub struct Route<M: catga_core::Request> {
     pub(crate) options: RouteOptions,
     pub(crate) typed: Typed<M>,
+}
+
+/// A [`Route`] of the message `M`. No other type implements it.
+///
+/// [`Routes::route`](crate::Routes::route) names this trait so that the compiler infers the kind of the
+/// [`ReplySchema`]. A type parameter for that kind would have to be written in each `route::<M>(…)`.
+pub trait Routable<M: catga_core::Request>: Into<Route<M>> {
+    /// The reply of `M`.
+    type Reply;
+}
+
+impl<M: catga_core::Request> Routable<M> for Route<M> {
+    type Reply = M::Reply;
+}
+
+/// Describes the reply of a route.
+pub(super) fn reply_source<M, R, Kind>(_route: &R) -> SchemaSource
+where
+    M: catga_core::Request,
+    R: Routable<M, Reply: ReplySchema<Kind>>,
+{
+    R::Reply::SCHEMA_SOURCE
 }
 
 /// The query `M`. Its fields are in the path and the query string.
@@ -137,10 +160,20 @@ impl<M: catga_core::Request> Route<M> {
     }
 
     /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
-    /// credential is still rejected.
+    /// credential is still rejected, which [`anonymous`](Self::anonymous) avoids.
     pub fn open(mut self) -> Self {
         self.options.policy.is_open = true;
         self
+    }
+
+    /// Admits anyone, and ignores any credential. A login needs that, if the front end still sends a token that has
+    /// ended.
+    ///
+    /// No authenticator runs, and the call has no principal. Each request has the rate of its address and the
+    /// idempotency keys of guests. An option that needs a caller or an operator is an error at the start.
+    pub fn anonymous(mut self) -> Self {
+        self.options.policy.is_anonymous = true;
+        self.open()
     }
 
     /// Admits only callers with this grant. Called again, they need all of the grants.
@@ -152,6 +185,9 @@ impl<M: catga_core::Request> Route<M> {
     /// Sets `field`, given by its JSON name, to the id of the caller. The body and the query string must not contain
     /// the field. If the path contains it, it must equal that id.
     ///
+    /// On an [open](Self::open) route the field must be an `Option`, and is `None` for a guest. All responses of that
+    /// route are `private`, and `Vary` by the credential.
+    ///
     /// The handler must still compare the field with the owner of the data that it reads or changes.
     pub fn caller_is(mut self, field: impl Into<String>) -> Self {
         self.options.policy.fields.caller = Some(field.into());
@@ -162,6 +198,17 @@ impl<M: catga_core::Request> Route<M> {
     /// [`Routes::tenant_field`](crate::Routes::tenant_field) does this for all routes.
     pub fn tenant_is(mut self, field: impl Into<String>) -> Self {
         self.options.policy.fields.tenant = Some(field.into());
+        self
+    }
+
+    /// As [`caller_is`](Self::caller_is), with the token in `Authorization` by which the caller was authenticated,
+    /// without its scheme. A logout needs that. Make the field a `Password`, which reaches no log and no disk. It
+    /// cannot be in the path.
+    ///
+    /// The token is one of [`Authentication::token`](crate::Authentication::token) or of `Tokens`, or an API key that
+    /// is sent as `Bearer`. Any other caller gets 403, also on an open route.
+    pub fn token_is(mut self, field: impl Into<String>) -> Self {
+        self.options.policy.fields.token = Some(field.into());
         self
     }
 

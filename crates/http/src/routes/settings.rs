@@ -11,6 +11,7 @@ use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::Proxies;
 use crate::base::drain::DrainState;
 use crate::connections::{ClientLimits, Encryption};
+use crate::response::error_style::ErrorStyle;
 use crate::routes::streams::StreamLimits;
 
 /// The settings of the server that its routes need.
@@ -28,6 +29,7 @@ pub(crate) struct RouteSettings {
     /// Started with the operator routes.
     pub(crate) monitor: Arc<OnceLock<Monitor>>,
     pub(crate) principal: Option<PrincipalReader>,
+    pub(crate) errors: ErrorStyle,
     /// The router of the program into which the routes are merged.
     pub(crate) outer: Option<Router>,
     /// True if only operators see why the node is unhealthy, even without callers. A program that serves the port
@@ -56,6 +58,7 @@ impl Default for RouteSettings {
             drain: DrainState::default(),
             monitor: Arc::default(),
             principal: None,
+            errors: ErrorStyle::default(),
             outer: None,
             hides_reasons: false,
         }

@@ -68,13 +68,12 @@ impl StreamLimiter {
         admitted: &AdmittedClient,
         request: &Parts,
     ) -> Result<OpenStream, AccessError> {
-        let caller =
-            if let AdmittedClient::Caller(caller) = admitted { Some(caller.clone()) } else { None };
+        let caller = admitted.caller().cloned();
         let client = match &caller {
             Some(caller) => Some(Client::Caller(caller.id.clone(), caller.tenant.clone())),
             None => guard.access.rates.address_of(request).map(Client::Address),
         };
-        self.open.lock().add(client.as_ref()).map_err(AccessError::TooManyStreams)?;
+        self.open.lock().add(client.as_ref()).map_err(AccessError::Overloaded)?;
         let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
         let credential = caller.map(|it| Arc::new((Arc::clone(guard), it, request.clone())));
         let is_behind_layers = credential.is_none() && Admission::of(request).is_some();

@@ -46,8 +46,9 @@ fn fill(
     }
     let is_explicit = policy.fields.tenant.is_some();
     for name in declared.iter().filter(|name| fields.by_name.contains_key(*name)) {
-        if policy.is_open || policy.for_operators {
-            let option = if policy.is_open { "open" } else { "for_operators" };
+        // An open route must name the field itself, since a handler may take `None` for all tenants.
+        if (policy.is_open && !is_explicit) || policy.for_operators {
+            let option = if policy.is_open { policy.opening_option() } else { "for_operators" };
             return Err(format!(
                 "with `.{option}()` no caller's tenant fills `{name}`; remove that option, {WAY_OUT}"
             ));

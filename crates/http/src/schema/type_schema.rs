@@ -21,13 +21,12 @@ use catga_core::sorted::VecSet;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use utoipa::ToSchema;
-use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::Schema;
 
 use self::linker::Linker;
 use self::probe::Probe;
 use self::tracer::Tracer;
-use crate::schema::json::{COMPOSITIONS, Schemas, list, object, properties, to_json, visit};
+use crate::schema::json::{COMPOSITIONS, Schemas, list, object, properties, visit};
+use crate::schema::reply_schema::{Derived, ReplySchema, SchemaSource};
 
 /// The longest chain of references and compositions that is followed.
 pub(crate) const DEPTH_MAX: usize = 16;
@@ -72,24 +71,28 @@ pub(crate) struct Definition {
 
 impl TypeSchema {
     pub(crate) fn of<T: ToSchema + DeserializeOwned>(usage: Usage) -> Self {
-        let (name, probe) = (T::name().into_owned(), Probe::of::<T>());
-        Self::new(name, type_name::<T>(), &T::schema(), T::schemas, probe, usage)
+        Self::from_source::<T>(<T as ReplySchema<Derived>>::SCHEMA_SOURCE, usage)
     }
 
-    fn new(
-        name: String,
-        rust: &'static str,
-        root: &RefOr<Schema>,
-        nested: fn(&mut Schemas),
-        probe: Probe,
-        usage: Usage,
-    ) -> Self {
+    /// As [`of`](Self::of), with `source` in place of `ToSchema`.
+    pub(crate) fn from_source<T: DeserializeOwned>(source: SchemaSource, usage: Usage) -> Self {
+        Self::new(source, type_name::<T>(), Probe::of::<T>(), usage)
+    }
+
+    /// The schema of a type that is only written. Without `Deserialize`, it has only what `ToSchema` says.
+    pub(crate) fn of_written<T: ToSchema>() -> Self {
+        let source = <T as ReplySchema<Derived>>::SCHEMA_SOURCE;
+        Self::new(source, type_name::<T>(), Probe::BLIND, Usage::Other)
+    }
+
+    fn new(source: SchemaSource, rust: &'static str, probe: Probe, usage: Usage) -> Self {
+        let name = (source.name)().into_owned();
         // `nested` never returns for a recursive type without `no_recursion`, and nothing tells whether it has that.
         let nested = match Tracer::is_recursive_and_complete(probe) {
             true => Vec::new(),
-            false => collect(nested, rust),
+            false => collect(source.nested, rust),
         };
-        let derived = to_json(root);
+        let derived = (source.root)();
         let mut root = derived.clone();
         let mut definitions = Linker::new(probe, rust, usage, &nested).link_root(&name, &mut root);
         let linked = definitions.clone();

@@ -141,3 +141,24 @@ async fn a_response_has_the_headers_and_the_problem_of_the_export() {
     assert_eq!(declined.problem(), (409, "the limit is 100".into()));
     assert_eq!(declined.json()["value"]["Limit"], 100);
 }
+
+#[tokio::test]
+async fn the_total_limits_leave_out_the_calls_of_applications() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (routes, key) = routes(&dir);
+    let routes = routes
+        .total_rate(Rate::per_hour(1))
+        .concurrent_requests(1)
+        .fallback_open(axum::routing::any(std::future::pending::<()>));
+    let served = Served::start_with(payments(), routes, |server| server).await;
+    let is_full = || served.node.metrics_text().contains(r#"held{what="concurrent requests"} 1"#);
+    let charge = async {
+        WAIT.until("the slot is taken", is_full).await;
+        let body = r#"{"order":1,"cents":1}"#;
+        served.send("POST /catga/call/payment.charge", &[("x-api-key", &key)], body).await
+    };
+    tokio::select! {
+        answered = served.get("/endless", &[]) => panic!("{answered:?}"),
+        charged = charge => assert_eq!(charged.status, 200),
+    }
+}

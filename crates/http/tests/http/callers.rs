@@ -1,12 +1,16 @@
 //! Authentication and authorization.
 
+mod anonymous;
 mod api_keys;
 mod browsers;
 mod closed;
+mod closures;
 pub(crate) mod issuer;
+mod optional;
 mod real_issuers;
 mod several;
 mod startup;
 mod tenant_field;
 mod tenants;
+mod token_field;
 mod tokens;

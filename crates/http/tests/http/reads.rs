@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use catga::{Call, Catga, Fault, Layer, Limits, Offset, Position, Settled};
-use catga_http::{ApiKeys, Page, Principal, Routes, get};
+use catga_http::{ApiKeys, Page, Paged, Principal, Routes, get};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use serde_json::{Value, json};
@@ -103,6 +103,33 @@ async fn a_reply_that_the_client_has_is_304_until_it_changes() {
     let changed = served.get(&path, &[ANN, ("if-none-match", tag)]).await;
     assert!(changed.status == 200 && changed.header("etag") != Some(tag), "{changed:?}");
     assert_eq!(served.send("POST /tickets", &[ANN], "").await.header("etag"), None);
+}
+
+/// Replies with a `next` of `bytes`.
+#[derive(catga::Query, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[query(name = "names.list", reply = Paged<String>)]
+struct ListNames {
+    bytes: usize,
+}
+
+struct Names;
+
+#[catga::service]
+impl Names {
+    async fn list(&self, query: ListNames) -> catga::Answer<Paged<String>> {
+        Ok(Paged { items: Vec::new(), next: Some("a".repeat(query.bytes)) })
+    }
+}
+
+#[tokio::test]
+async fn a_long_link_is_left_out() {
+    let routes = Routes::new("").route("/names", get::<ListNames>());
+    let served = Served::start_with(builder().service(|_| Names), routes, |server| server).await;
+    for (bytes, has_link) in [(2000, true), (2100, false)] {
+        let got = served.get(&format!("/names?bytes={bytes}"), &[]).await;
+        assert_eq!(got.json()["next"], "a".repeat(bytes));
+        assert_eq!(got.header("link").is_some(), has_link, "{bytes}");
+    }
 }
 
 #[tokio::test]

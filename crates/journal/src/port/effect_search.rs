@@ -27,6 +27,8 @@ pub struct EffectSearch {
     pub ids: BTreeSet<MessageId>,
     /// An effect matches if one of these ids caused it. Without ids and causes, each effect matches.
     pub causes: BTreeSet<MessageId>,
+    /// If set, an effect matches only if it also writes a record whose key begins with this text.
+    pub record_prefix: Option<String>,
     /// Gives the [label](RecordChange::label) of a write, or none to leave it out. By default all are left out.
     pub label: fn(&RecordWrite) -> Option<String>,
     /// The number of effects that were examined so far.
@@ -37,7 +39,16 @@ impl EffectSearch {
     /// A search for any effect in `(after, upto]`.
     pub fn between(after: Offset, upto: Offset) -> Self {
         let (ids, causes) = (BTreeSet::new(), BTreeSet::new());
-        Self { after, upto, is_back: false, ids, causes, label: |_| None, examined: 0 }
+        Self {
+            after,
+            upto,
+            is_back: false,
+            ids,
+            causes,
+            record_prefix: None,
+            label: |_| None,
+            examined: 0,
+        }
     }
 
     /// True if no effect is left to search.
@@ -53,6 +64,11 @@ impl EffectSearch {
         self.is_for_all()
             || self.ids.contains(&id)
             || cause.is_some_and(|cause| self.causes.contains(&cause))
+    }
+
+    pub(crate) fn wants_writes(&self, writes: &[RecordWrite]) -> bool {
+        let Some(prefix) = &self.record_prefix else { return true };
+        writes.iter().any(|write| write.key.as_str().starts_with(prefix))
     }
 
     /// The offset of the next effect to examine.

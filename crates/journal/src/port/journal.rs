@@ -1,4 +1,5 @@
 use std::fmt;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -207,6 +208,21 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
     ) -> Result<Option<Vec<StreamName>>, Fault> {
         let _ = (pattern, limit);
         Ok(None)
+    }
+
+    /// Calls `visit` with the name of each stream that begins with `prefix`, until it breaks. The names have no order,
+    /// and may repeat. Ended streams are among them. The default visits none.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn visit_streams(
+        &self,
+        prefix: &str,
+        visit: &mut dyn FnMut(&str) -> ControlFlow<()>,
+    ) -> Result<(), Fault> {
+        let _ = prefix;
+        let _ = visit;
+        Ok(())
     }
 
     /// Watches the record `key`, or all records below it if it ends with `/`, until the watch is dropped.

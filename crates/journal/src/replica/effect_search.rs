@@ -66,7 +66,10 @@ impl Examined {
 fn in_memory(history: &History, search: &EffectSearch) -> Option<Examined> {
     history.ids(search.next_offset())?;
     let mut window = Examined::next(search, history.base(), history.offset());
-    let is_wanted = |it: &Offset| history.ids(*it).is_some_and(|(id, of)| search.wants(id, of));
+    let is_wanted = |offset: &Offset| {
+        history.ids(*offset).is_some_and(|(id, cause)| search.wants(id, cause))
+            && search.wants_writes(history.writes(*offset))
+    };
     let mut offsets = (window.after.0 + 1..=window.upto.0).map(Offset);
     let found = if search.is_back { offsets.rfind(is_wanted) } else { offsets.find(is_wanted) };
     window.upto = found.filter(|_| !search.is_back).unwrap_or(window.upto);
@@ -80,7 +83,9 @@ fn on_disk(durable: &DurableState, search: &EffectSearch) -> Result<Examined, Fa
     for next in durable.archive.records_after(window.after).take(count) {
         let (offset, bytes) = next.map_err(|error| durable.fault(error))?;
         let record = decode(offset, bytes)?;
-        if search.wants(record.effect.id, record.effect.metadata.causation) {
+        if search.wants(record.effect.id, record.effect.metadata.causation)
+            && search.wants_writes(&record.effect.records)
+        {
             window.found = Some((offset, record));
             if !search.is_back {
                 window.upto = offset;

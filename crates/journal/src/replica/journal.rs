@@ -5,6 +5,7 @@ use catga_core::{
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, RememberedKeys};
 use catga_host::{BoxFuture, timeout};
 use std::future::ready;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -151,6 +152,14 @@ impl<L: Log> Journal for Replica<L> {
         limit: usize,
     ) -> Result<Option<Vec<StreamName>>, Fault> {
         reads::stream_names(&self.shared, pattern, limit).map(Some)
+    }
+
+    fn visit_streams(
+        &self,
+        prefix: &str,
+        visit: &mut dyn FnMut(&str) -> ControlFlow<()>,
+    ) -> Result<(), Fault> {
+        reads::visit_streams(&self.shared, prefix, visit)
     }
 
     fn watch_records(&self, key: &str) -> Arc<RecordWatch> {

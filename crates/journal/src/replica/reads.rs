@@ -164,6 +164,16 @@ pub(super) fn stream_names(
     layers.names(pattern, limit).map_err(storage_fault)
 }
 
+/// See [`Journal::visit_streams`](crate::Journal::visit_streams).
+pub(super) fn visit_streams(
+    shared: &ReplicaShared,
+    prefix: &str,
+    visit: &mut dyn FnMut(&str) -> std::ops::ControlFlow<()>,
+) -> Result<(), Fault> {
+    let layers = shared.state()?.engine.state().stream_layers();
+    layers.visit(prefix, visit).map_err(storage_fault)
+}
+
 pub(super) fn page(
     shared: &ReplicaShared,
     after: Offset,

@@ -225,6 +225,11 @@ impl History {
         Some((effect.id, effect.metadata.as_ref().and_then(|metadata| metadata.causation)))
     }
 
+    /// The writes of the effect at `offset`; none if it is not in this history.
+    pub(crate) fn writes(&self, offset: Offset) -> &[RecordWrite] {
+        self.stored(offset).map_or(&[], |effect| &effect.records)
+    }
+
     /// The effect at `offset`, without the links to earlier events; none if it is not in this history.
     pub(crate) fn unlinked_record(&self, offset: Offset) -> Option<Record> {
         let key = self.key(self.stored(offset)?).map(|it| self.key_texts.get(it.text, None));

@@ -143,7 +143,8 @@ impl<B: Block> Summaries<B> {
         let summary = builder.finish();
         let span = Span { first: summary.first(), last: summary.last(), stamp };
         self.files.create_dir(&self.dir).await.at(&self.dir)?;
-        let (path, payload) = (self.path(span), summary.encode());
+        let path = self.path(span);
+        let payload = summary.encode();
         write_whole(&*self.files, &path, FileKind::Summary, self.incarnation, &payload).await?;
         self.ranges().insert(span);
         Ok(())

@@ -63,6 +63,9 @@ pub struct FoundIds {
     pub examined: u64,
     /// The time back to which it has read the history.
     pub back_to: Option<String>,
+    /// The only shard that was searched, if the program has shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<String>,
 }
 
 #[cfg(feature = "schemas")]
@@ -99,6 +102,7 @@ pub fn find_id_from<'a>(
 ) -> BoxFuture<'a, Result<FoundIds, Fault>> {
     Box::pin(async move {
         let mut found = FoundIds { complete: true, ..FoundIds::default() };
+        found.shard = node.exports().shard();
         let text = SearchText::new(id);
         let bare = SearchText::bare(id);
         let is_start = from.is_empty() || from == AFTER_KEY;
@@ -136,7 +140,9 @@ pub fn find_id_from<'a>(
         let position = numbered.map_or(bare, |it| it.0).to_lowercase().parse::<Position>().ok();
         let position =
             position.filter(|it| !is_other || it.incarnation == node.position().incarnation);
-        found.position = found.position.or(position.filter(|_| is_start).map(|it| it.to_string()));
+        if is_start && found.position.is_none() {
+            found.position = position.map(|position| position.to_string());
+        }
         Ok(found)
     })
 }

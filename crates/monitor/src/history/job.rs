@@ -1,8 +1,10 @@
 //! Tells background work from the calls of its principal, by what else its effect has recorded.
 
 use catga_core::Offset;
-use catga_runtime::{Actor, Node, SagaName, Trail, Trails};
+use catga_runtime::{Actor, JobSender, Node, SagaName, Trail, Trails};
 use serde::Serialize;
+
+use super::cause_tree::NamedSaga;
 
 /// Background work that has recorded an effect on behalf of its principal.
 #[derive(Clone, Debug, Serialize)]
@@ -12,6 +14,12 @@ pub struct EffectJob {
     kind: &'static str,
     /// The name of the send or the subscriber, or the command of the saga.
     name: Option<String>,
+    /// The application or shard that has the send or the saga, if that is another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    application: Option<String>,
+    /// The saga in that application.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    saga: Option<NamedSaga>,
 }
 
 impl EffectJob {
@@ -20,7 +28,10 @@ impl EffectJob {
         Self::of(&super::walk::effect_at(Trails(node), offset).await.ok()?)
     }
 
-    pub(super) fn of(Trail { effect, actor, .. }: &Trail) -> Option<Self> {
+    pub(super) fn of(Trail { effect, actor, sender, .. }: &Trail) -> Option<Self> {
+        if let Some(sender) = sender {
+            return Some(Self::of_sender(sender.clone()));
+        }
         let has_cause = effect.metadata.causation.is_some();
         let has = |name: &str| effect.events.iter().any(|event| *event.name == *name);
         let saga = effect.events.iter().find_map(|it| SagaName::of_stream(it.meta.stream.as_str()));
@@ -40,6 +51,15 @@ impl EffectJob {
             Actor::Call { application: None, .. } => ("follow-up", None),
             _ => return None,
         };
-        Some(Self { kind, name })
+        Some(Self { kind, name, application: None, saga: None })
+    }
+
+    fn of_sender(JobSender { application, name, saga, is_compensation }: JobSender) -> Self {
+        let (kind, name) = match &saga {
+            None => ("send", name),
+            Some(saga) if is_compensation => ("compensation", saga.command.clone()),
+            Some(saga) => ("step", saga.command.clone()),
+        };
+        Self { kind, name: Some(name), application: Some(application), saga: saga.map(Into::into) }
     }
 }

@@ -121,6 +121,9 @@ async fn read_rows(
             Err(reason) => Err(TableError::Statement { index: 0, reason }),
         };
         if let Err(error) = pushed {
+            if query.partial && matches!(error, TableError::TooLarge(_)) {
+                return Ok(Ok(found.unwrap_or_default()));
+            }
             return Ok(Err(error));
         }
         if query.first {

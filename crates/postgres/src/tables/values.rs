@@ -7,8 +7,8 @@ use tokio_postgres::Row;
 use tokio_postgres::types::{Format, FromSql, IsNull, Kind, ToSql, Type, to_sql_checked};
 use uuid::Uuid;
 
-use crate::tables::numeric;
 use crate::tables::value_error::{ValueError, cast};
+use crate::tables::{array, numeric};
 
 /// Microseconds from 1970 to 2000, where PostgreSQL's times begin.
 const EPOCH_MICROS: i64 = 946_684_800_000_000;
@@ -41,6 +41,54 @@ impl<'a> Param<'a> {
     /// The parameters of a statement whose rows must follow from its event alone.
     pub(crate) fn of_fold(values: &'a [SqlValue]) -> impl ExactSizeIterator<Item = Self> {
         Self::all(values).map(|param| Self { may_read_clock: false, ..param })
+    }
+
+    /// Writes `items` as the text of an array whose items have the type `ty`, such as `{"tea",NULL}`.
+    fn write_array(
+        &self,
+        items: &[SqlValue],
+        ty: &Type,
+        out: &mut BytesMut,
+    ) -> Result<(), Box<dyn Error + Sync + Send>> {
+        let mut text = BytesMut::new();
+        out.extend_from_slice(b"{");
+        for (index, item) in items.iter().enumerate() {
+            if index > 0 {
+                out.extend_from_slice(b",");
+            }
+            match item {
+                SqlValue::Null => out.extend_from_slice(b"NULL"),
+                SqlValue::List(inner) if !is_json(ty) => self.write_array(inner, ty, out)?,
+                _ => {
+                    text.clear();
+                    Param { value: item, ..*self }.to_sql(ty, &mut text)?;
+                    if is_bytes(ty) {
+                        write_quoted(format!("\\x{text:x}").as_bytes(), out);
+                    } else {
+                        write_quoted(&text, out);
+                    }
+                }
+            }
+        }
+        out.extend_from_slice(b"}");
+        Ok(())
+    }
+
+    /// Writes a list as an array if PostgreSQL expects one, and otherwise as JSON.
+    fn write_list(
+        &self,
+        items: &[SqlValue],
+        ty: &Type,
+        out: &mut BytesMut,
+    ) -> Result<(), Box<dyn Error + Sync + Send>> {
+        if let Kind::Array(item_type) = base(ty).kind() {
+            return self.write_array(items, item_type, out);
+        }
+        let json = self.value.to_json().ok_or_else(|| {
+            self.error("is a list with bytes, NaN or infinity, which JSON cannot have: cast it to an array")
+        })?;
+        out.extend_from_slice(json.as_bytes());
+        Ok(())
     }
 
     fn error(&self, problem: impl fmt::Display) -> Box<dyn Error + Sync + Send> {
@@ -79,6 +127,7 @@ impl ToSql for Param<'_> {
             SqlValue::Real(value) => write(value)?,
             SqlValue::Uuid(value) => write(value)?,
             SqlValue::Timestamp(value) => write(value)?,
+            SqlValue::List(items) => self.write_list(items, ty, out)?,
             other => return Err(self.error(format_args!("is {other}: convert it to text"))),
         }
         Ok(IsNull::No)
@@ -95,6 +144,18 @@ impl ToSql for Param<'_> {
     to_sql_checked!();
 }
 
+/// Writes an item of an array in quotes, so that commas, braces and the word `NULL` stay text.
+fn write_quoted(text: &[u8], out: &mut BytesMut) {
+    out.extend_from_slice(b"\"");
+    for byte in text {
+        if matches!(byte, b'"' | b'\\') {
+            out.extend_from_slice(b"\\");
+        }
+        out.extend_from_slice(&[*byte]);
+    }
+    out.extend_from_slice(b"\"");
+}
+
 /// The type behind a domain.
 fn base(ty: &Type) -> &Type {
     match ty.kind() {
@@ -105,6 +166,10 @@ fn base(ty: &Type) -> &Type {
 
 fn is_bytes(ty: &Type) -> bool {
     *base(ty) == Type::BYTEA
+}
+
+fn is_json(ty: &Type) -> bool {
+    [Type::JSON, Type::JSONB].contains(base(ty))
 }
 
 /// True for dates and times, and for arrays and ranges of them.
@@ -151,6 +216,10 @@ impl<'a> FromSql<'a> for Value {
         if let Kind::Enum(_) = ty.kind() {
             return Ok(Self(text()?));
         }
+        if let Kind::Array(item_type) = ty.kind() {
+            let read_item = |item: &[u8]| Value::from_sql(item_type, item).map(|value| value.0);
+            return array::read(raw, &read_item).map(Self);
+        }
         Ok(Self(match *ty {
             Type::BOOL => SqlValue::Bool(bool::from_sql(ty, raw)?),
             Type::INT2 => SqlValue::Integer(i16::from_sql(ty, raw)?.into()),
@@ -177,10 +246,6 @@ impl<'a> FromSql<'a> for Value {
             // An extension for text that ignores the case.
             _ if ty.name() == "citext" => text()?,
             _ => {
-                let ty = match ty.kind() {
-                    Kind::Array(element) => format!("{element}[]"),
-                    _ => ty.to_string(),
-                };
                 return Err(cast(format_args!("has the type `{ty}`, which a row cannot have")));
             }
         }))

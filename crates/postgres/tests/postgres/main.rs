@@ -1,6 +1,7 @@
 //! Tables and logs in real PostgreSQL servers.
 
 mod blocks;
+mod both;
 mod conformance;
 mod connections;
 mod crashes;
@@ -8,7 +9,9 @@ mod current;
 mod foreign_changes;
 mod former_versions;
 mod libpq;
+mod lists;
 mod log;
+mod pages;
 mod pooler;
 mod proxy;
 mod publications;

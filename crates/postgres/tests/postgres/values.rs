@@ -44,7 +44,7 @@ async fn values_take_the_type_that_postgres_expects() {
     assert_eq!(read(sums).await.expect("read").read(), Ok(vec![expected]));
 
     for (sql, expected) in [
-        ("select tags from entries", "the column `tags` has the type `text[]`"),
+        ("select array['2 days'::interval] spans", "the column `spans` has the type `interval`"),
         ("select 'infinity'::timestamptz later", "the column `later` is infinite: cast it, as in"),
         ("select '0800-12-25'::timestamptz old", "the column `old` has a time that is not between"),
         ("select 1e30::numeric big", "the column `big` has a whole number with more digits"),

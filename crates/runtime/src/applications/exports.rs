@@ -14,6 +14,7 @@
 //! - [`direct_call`] answers a direct call.
 //! - [`callee_job`] runs a job, or withdraws (cancels) it if the caller gives it up.
 //! - [`running_jobs`] limits and supervises the handlers that run for jobs on this node.
+//! - [`other_nodes`] finds out whether another node runs the handler of a job.
 //! - [`exported`] decodes one type of message and runs its handler, for both direct calls and jobs.
 //! - [`handle`] is the API of `Node::exports`.
 
@@ -25,5 +26,6 @@ pub(crate) mod exported;
 pub(crate) mod handle;
 mod medium;
 mod name_claim;
+pub(crate) mod other_nodes;
 mod running_jobs;
 pub(crate) mod server;

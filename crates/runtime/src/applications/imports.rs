@@ -11,10 +11,12 @@
 //!   message to the callee and waits for the answer.
 //! - [`watch`] is the task that compares an import with the callee's export, and notices a restore of the callee.
 //! - [`resume`] lists what a restored callee has lost, and lets the import go on with the callee's new journal.
+//! - [`lost_jobs`] finds the sends and steps that only one side still has, whichever side was restored.
 //! - [`handle`] is the API of `Node::import`, for programs and operators.
 
 pub(crate) mod dispatch;
 pub(crate) mod handle;
 pub(crate) mod import;
+pub(crate) mod lost_jobs;
 pub(crate) mod resume;
 pub(crate) mod watch;

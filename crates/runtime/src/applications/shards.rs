@@ -5,16 +5,20 @@
 //! accepts a command for any account, and *passes it on* if the account belongs to another shard. To its callers and to
 //! the other shards, each shard is an ordinary [import](super::imports).
 //!
-//! This file has `OwnShard`, which checks that a message or a stream belongs to this shard. It also chooses the level
+//! This file has `OwnShard`, which checks that a message belongs to this shard. It also chooses the level
 //! of the reads that this shard answers.
 //!
 //! # Modules
 //!
 //! - [`declaration`] is [`Shards`], by which the program names the shards and the key of each message.
+//! - [`parts`] adds the declarations for streams, indexes, singletons and all else that each journal has once.
+//! - [`rule`] keeps those parts on their shards, and reports the undeclared ones.
+//! - [`first_parts`] decides when `.streams` also admits a stream by the first part of its key.
 //! - [`dispatch`] routes a direct call (one whose caller waits for the answer) to the shard that owns its key.
 //! - [`passed_call`] preserves the caller's idempotency key and grants (permissions) when a shard passes a call on.
 //! - [`passed_job`] lets the sends and steps of other shards skip the edge layers (middleware such as authorization).
 //! - [`identity`] checks at the start of a node that its journal is used for the same shard as before.
+//! - [`stored_streams`] checks at that start that the streams in the journal still belong to this shard.
 //! - [`ask_all`] sends one query to all shards.
 //! - [`saga_search`] finds a saga on whichever shard has it.
 //! - [`people`] fetches a person's encryption key from another shard, and erases a person on all shards.
@@ -22,20 +26,27 @@
 mod ask_all;
 mod declaration;
 mod dispatch;
+mod first_parts;
 pub(crate) mod identity;
+mod parts;
 pub(crate) mod passed_call;
 pub(crate) mod passed_job;
 pub(crate) mod people;
+pub(crate) mod rule;
 pub(crate) mod saga_search;
+mod stored_streams;
 
 use std::any::Any;
+use std::sync::Arc;
 
 use catga_calls::{Headers, header};
-use catga_core::{Envelope, Fault, FaultCode, ReadLevel, StreamName};
+use catga_core::{Envelope, Fault, FaultCode, ReadLevel};
 
 pub use self::ask_all::ShardAnswers;
 pub use self::declaration::Shards;
 pub(crate) use self::dispatch::ShardDispatch;
+pub use self::parts::Sharded;
+use self::rule::Rule;
 use crate::base::placement::ShardIdentity;
 
 /// The shard that this node belongs to.
@@ -43,6 +54,7 @@ pub(crate) struct OwnShard {
     pub(crate) shards: Shards,
     /// The index of this shard in the list of `shards`.
     pub(crate) number: usize,
+    pub(crate) rule: Arc<Rule>,
     /// Searches the other shards for a saga.
     pub(crate) search: saga_search::Search,
 }
@@ -86,24 +98,6 @@ impl OwnShard {
             return Ok(());
         };
         Err(Fault::new(FaultCode::WrongShard, why))
-    }
-
-    /// Fails if the key of `stream` does not belong to this shard. Only the categories that were declared with
-    /// [`Shards::streams`] are checked.
-    pub(crate) fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
-        let placement = &self.shards.placement;
-        let category = stream.category();
-        if self.shards.categories.iter().all(|declared| declared != category) {
-            return Ok(());
-        }
-        match placement.number_of(&stream.key()) {
-            Some(owner) if owner == self.number => Ok(()),
-            owner => Err(placement.wrong_shard(
-                &format!("a stream of `{category}`"),
-                owner,
-                "read it there, or send a message with its key",
-            )),
-        }
     }
 }
 

@@ -5,11 +5,13 @@
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
+use catga_core::{Fault, FaultCode, IdCheck};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use uuid::Uuid;
 
 /// A placement function of the program. It returns the number of the shard that owns a key, if any does.
 pub(crate) type PlacementFunction = dyn Fn(&str) -> Option<usize> + Send + Sync;
@@ -43,15 +45,45 @@ pub(crate) struct ShardIdentity {
     pub(crate) placed: Vec<String>,
 }
 
+/// One of several hashed shards, for which ids are drawn.
+///
+/// The fields are a stable format: the first event of a saga has them, so that each replay draws the same ids.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct HashedShard {
+    #[prost(uint32, tag = "1")]
+    pub(crate) number: u32,
+    #[prost(uint32, tag = "2")]
+    pub(crate) count: u32,
+}
+
+/// The number of the hashed shard that owns `key`, among `count` shards.
+fn hashed_number(key: &str, count: u64) -> Option<usize> {
+    // This hash must never change. With another one, nodes would look for stored keys in the wrong journals.
+    let hash = u64::from_be_bytes(*Sha256::digest(key).first_chunk()?);
+    Some(hash.checked_rem(count)? as usize)
+}
+
+impl HashedShard {
+    /// A check that takes only the ids that are keys of this shard. On average, it takes one of `count` ids.
+    pub(crate) fn id_check(self) -> Arc<IdCheck> {
+        let Self { number, count } = self;
+        Arc::new(move |id| {
+            // The numbers may come from the edited export of a saga. With such numbers, drawing would never end.
+            if number >= count {
+                return Err(Fault::internal(format!("{count} shards have no number {number}")));
+            }
+            let mut buffer = Uuid::encode_buffer();
+            let key = id.as_hyphenated().encode_lower(&mut buffer);
+            Ok(hashed_number(key, count.into()) == Some(number as usize))
+        })
+    }
+}
+
 impl Placement {
     /// The number of the shard that owns `key`. `None` if the placement function returns no valid number, or panics.
     pub(crate) fn number_of(&self, key: &str) -> Option<usize> {
         let count = self.applications.len();
-        let Some(function) = &self.function else {
-            // This hash must never change. With another one, nodes would look for stored keys in the wrong journals.
-            let hash = u64::from_be_bytes(*Sha256::digest(key).first_chunk()?);
-            return Some(hash.checked_rem(count as u64)? as usize);
-        };
+        let Some(function) = &self.function else { return hashed_number(key, count as u64) };
         let chosen = catch_unwind(AssertUnwindSafe(|| function(key))).ok()?;
         chosen.filter(|number| *number < count)
     }
@@ -84,11 +116,19 @@ impl Placement {
 impl ShardIdentity {
     /// True if a shard whose journal stores this identity may now run with the identity `next`.
     ///
-    /// The only allowed change is to append shards to a group with a placement function. A function can leave all
-    /// stored keys where they are, whereas the hash would assign many of them to other shards.
+    /// Shards may be appended to a group with a placement function. A function can leave all stored keys where they
+    /// are, whereas the hash would assign many of them to other shards.
+    ///
+    /// The only shard of a list may become the first of any list, as a journal without shards may. It cannot take
+    /// another number, since its encrypted values name shard 0 as the holder of their keys.
     pub(crate) fn may_become(&self, next: &Self) -> bool {
         let has_grown = !self.placed.is_empty() && next.placed.starts_with(&self.placed);
-        self == next || (has_grown && self.number == next.number)
+        self == next || ((has_grown || self.is_alone()) && self.number == next.number)
+    }
+
+    /// True for the only shard of a list. Its journal has all keys, like that of an application without shards.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.count == 1
     }
 }
 

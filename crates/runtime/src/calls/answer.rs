@@ -46,6 +46,8 @@ pub(crate) struct CallAnswer {
     /// The position of the effect that recorded the answer under the call's idempotency key. `None` if the answer is
     /// not recorded, so that repeating the call may get a different one.
     pub(crate) recorded_at: Option<Position>,
+    /// If a job has begun a saga, the offset of the saga's first effect. The answer may be recorded much later.
+    pub(crate) saga_begun: Option<u64>,
     /// True if the handler takes no `Tx`. Such a handler may have changed something even if it has failed.
     pub(crate) is_external: bool,
     /// True if the handler has failed or rejected the call after it had a side effect.
@@ -116,6 +118,7 @@ impl CallAnswer {
         Self {
             said,
             recorded_at: None,
+            saga_begun: None,
             is_external: false,
             has_side_effects: false,
             got: GotEvents::default(),
@@ -133,6 +136,9 @@ impl CallAnswer {
         if let Some(position) = self.recorded_at {
             headers.set(header::RECORDED, true);
             headers.set(header::POSITION, position);
+        }
+        if let Some(offset) = self.saga_begun {
+            headers.set(header::SAGA_BEGUN, offset);
         }
         if self.is_external {
             headers.set(header::EXTERNAL, true);
@@ -231,6 +237,7 @@ impl CallAnswer {
         Ok(Self {
             said,
             recorded_at,
+            saga_begun: headers.get(header::SAGA_BEGUN).and_then(|text| text.parse().ok()),
             is_external: is_set(header::EXTERNAL),
             has_side_effects: is_set(header::SIDE_EFFECTS),
             postponed: postponed_ms.map(|ms: u32| Duration::from_millis(ms.into())),

@@ -61,6 +61,7 @@ fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
             has_side_effects: choices.flip() && !matches!(said, Said::Reply(_)),
             said,
             recorded_at,
+            saga_begun: recorded_at.map(|position| position.offset.0 / 2),
             is_external: choices.flip(),
             postponed: choices
                 .flip()

@@ -14,6 +14,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 
 use super::answer::{CallAnswer, Said};
+use super::receipt::Receipt;
 use super::{Calls, ImportRecord, Link, Repeat, request};
 use crate::base::job_error::{JobError, JobErrorKind};
 use crate::base::work_error::WorkError;
@@ -67,6 +68,8 @@ pub(crate) enum JobAnswer {
         /// True if the handler takes no `Tx`, and so may have changed something whatever the result is.
         is_external: bool,
         at: Position,
+        /// If the job has begun a saga at the callee, the offset of that saga's first effect.
+        saga_begun: Option<u64>,
         got: GotEvents,
     },
     /// The job will never run. If it had begun a saga at the callee, this lists the events which that saga received.
@@ -82,6 +85,8 @@ pub(crate) struct JobCall {
     pub(crate) job: RemoteJob,
     /// Identifies the job within its journal, even after a restore. The idempotency key is derived from it.
     pub(crate) origin: String,
+    /// Names the send or the step, for the history of the callee. An attempt adds the position of this journal.
+    pub(crate) receipt: Receipt,
     /// The command to run. A withdrawal uses only its schema version, not its payload.
     pub(crate) command: StoredCommand,
     pub(crate) context: Context,
@@ -91,6 +96,11 @@ pub(crate) struct JobCall {
     /// once that saga has begun, and the callee answers `saga-running`.
     pub(crate) waits_for_saga: bool,
     pub(crate) saga_key: Option<String>,
+    /// The job's own time limit for this attempt: a send's `attempt_timeout`, or what is left of a step's `within`.
+    pub(crate) time_limit: Option<Duration>,
+    /// True for a send that has expired. The callee then withdraws it, unless it has run or has begun a saga. A callee
+    /// of an earlier build runs it.
+    pub(crate) has_expired: bool,
 }
 
 /// Shortens the pause `wait` before a job's next attempt, so that the attempt can still get its answer before the job
@@ -121,7 +131,12 @@ impl JobCall {
         let waits_for_saga = self.waits_for_saga;
         let texts = &calls.node.error_texts;
         let watch = texts.watch();
-        let answer = self.send(link, calls).await.unwrap_or_else(CallAnswer::from);
+        let answer = Box::pin(self.send(link, calls)).await.unwrap_or_else(CallAnswer::from);
+        if is_refusal(&answer) {
+            link.gate.note_refusal(calls.node.host.now());
+        } else {
+            link.gate.note_taken();
+        }
 
         let is_unrecorded_final = Failpoint::UnrecordedRejectionEndsJob.is_active();
         let (result, at) = match (answer.said, answer.recorded_at) {
@@ -152,7 +167,13 @@ impl JobCall {
                 return Err(JobError::transient_because(error));
             }
         };
-        Ok(JobAnswer::Recorded { result, is_external: answer.is_external, got: answer.got, at })
+        Ok(JobAnswer::Recorded {
+            result,
+            is_external: answer.is_external,
+            got: answer.got,
+            at,
+            saga_begun: answer.saga_begun,
+        })
     }
 
     /// Builds the request of the job, and sends it.
@@ -172,6 +193,7 @@ impl JobCall {
         let mut request = request::new(&job.command, command.schema, command.payload, &context);
         request.headers.set(header::KEY, key);
         request.headers.set(header::JOB_SINCE, job.since_ms);
+        self.receipt.set_header(calls.journal(), &mut request.headers);
         if context.failed_attempts > 0 {
             request.headers.set(header::FAILED_ATTEMPTS, context.failed_attempts);
         }
@@ -186,6 +208,17 @@ impl JobCall {
         if is_withdrawal {
             request.headers.set(header::WITHDRAW, true);
         }
+        if self.has_expired {
+            request.headers.set(header::EXPIRED, true);
+        }
+        let mut deadline = link.deadline();
+        if let Some(limit) = self.time_limit {
+            request.headers.set(header::TIME_LIMIT, limit.as_millis().min(u64::MAX.into()));
+            // The limit of a send is also the deadline of a handler with a `Tx`, which gives no response before it ends.
+            if !waits_for_saga {
+                deadline = deadline.max(limit);
+            }
+        }
 
         // A link allows only a limited number of open calls. So if too many jobs already wait for the callee's sagas,
         // send a *brief* request. The callee answers it as soon as the saga has begun, and the job asks again later.
@@ -198,10 +231,18 @@ impl JobCall {
         let time = if link.is_down() {
             PROBE_TIME
         } else {
-            ATTEMPT_TIME.max(link.deadline().min(request::DEADLINE_MAX) + FAULT_TIME)
+            ATTEMPT_TIME.max(deadline.min(request::DEADLINE_MAX) + FAULT_TIME)
         };
         Ok(link.call(calls, request, Repeat::Command, time).await)
     }
+}
+
+/// True if the callee has turned an attempt away for a reason that holds for all jobs, such as a restore.
+fn is_refusal(answer: &CallAnswer) -> bool {
+    let has_run_handler = answer.recorded_at.is_some() || answer.postponed.is_some();
+    let code = answer.fault().map(Fault::code);
+    !has_run_handler
+        && matches!(code, Some(FaultCode::DependencyUnavailable | FaultCode::PositionUnknown))
 }
 
 /// Turns a fault that the callee has not recorded into the error of the attempt.

@@ -9,8 +9,9 @@
 //! | up | down | a call with a timeout of at least [`PATIENCE`] ends without any response |
 //! | down | up | any call gets a response |
 //!
-//! While the callee is down, the attempts of jobs (sends and saga steps) time out early, and the jobs are postponed.
-//! Once it has been down for [`RESTART_TIME`], queries fail early too.
+//! While the callee is down, jobs (sends and saga steps) wait at its [`Gate`]. The attempts that are still made, such
+//! as those of a job with its own `Retry`, time out early. Once it has been down for [`RESTART_TIME`], queries fail
+//! early too.
 //!
 //! A *direct* call is no job: it is a command or a query whose answer the calling code awaits.
 
@@ -39,6 +40,7 @@ use super::permits::{CallKind, OPEN_MAX, Permits};
 use super::seen_position::SeenPosition;
 use super::{CallCounts, CallSpan, Calls, ShardLink, check_resumed, request};
 use crate::base::context::NodeContext;
+use crate::scheduler::gate::Gate;
 
 /// The time allowed for a restart of the callee. If it is down for longer, new queries stop waiting for it.
 const RESTART_TIME: Duration = Duration::from_secs(5);
@@ -49,8 +51,8 @@ const PROBE_TIME: Duration = Duration::from_millis(500);
 /// How many of the callee's nodes are worth trying, given that the transport may send each request to another node.
 ///
 /// A query sends at most this many probes to a callee that is down. A job suspects that the callee is down after more
-/// than this many failed requests. This number also limits a job's retries when the callee refuses to run it a second
-/// time (`Said::NotRepeated`).
+/// than this many failed requests. This number also limits a job's retries when the callee says that an earlier attempt
+/// still runs (`Said::NotRepeated`).
 const NODES_TRIED: u32 = 3;
 
 /// How long a healthy callee may take to respond. It is used in five ways:
@@ -94,6 +96,8 @@ pub(crate) struct Link {
     seen: Mutex<SeenPosition>,
     /// Since when the callee has been silent; `None` while it is up.
     down_since: Mutex<Option<Duration>>,
+    /// Tells the scheduler whether jobs may call the callee.
+    pub(super) gate: Arc<Gate>,
     /// Wakes the task that watches the import (`applications/imports/watch.rs`) when the callee may have gone down,
     /// come back or been restored.
     pub(crate) changed: Notify,
@@ -130,6 +134,7 @@ impl Link {
         first_read: Option<StreamName>,
     ) -> Self {
         Self {
+            gate: Gate::new(&application),
             application,
             shard: None,
             transport,
@@ -174,6 +179,7 @@ impl Link {
         let mut known = self.down_since.lock();
         if known.is_some() != since.is_some() {
             *known = since;
+            self.gate.set_down(since.is_some());
             self.changed.notify_one();
         }
     }

@@ -93,6 +93,10 @@ pub(crate) struct CallHeaders {
     /// direct call.
     pub(crate) job_since: Option<u64>,
     pub(crate) is_withdrawal: bool,
+    /// True for a send that must not begin any more.
+    pub(crate) has_expired: bool,
+    /// The job's own time limit for this attempt.
+    pub(crate) time_limit: Option<Duration>,
     pub(crate) waits_for_saga: bool,
     /// True if the callee should wait at most a moment for the saga that this request begins. The caller asks again
     /// later.
@@ -136,6 +140,8 @@ impl CallHeaders {
                 text.parse().ok()
             })?,
             is_withdrawal: flag(header::WITHDRAW)?,
+            has_expired: flag(header::EXPIRED)?,
+            time_limit: parsed(headers, header::TIME_LIMIT, "milliseconds", millis)?,
             waits_for_saga: !flag(header::NO_WAIT)?,
             is_brief: flag(header::BRIEF)?,
             incarnation: parsed(headers, header::INCARNATION, "a hexadecimal number", hex)?,
@@ -167,7 +173,6 @@ impl CallHeaders {
 
 fn read_context(headers: &Headers) -> Result<Context, Fault> {
     let bounded = |text: &str| (1..=TEXT_BYTES_MAX).contains(&text.len()).then(|| Arc::from(text));
-    let millis = |text: &str| text.parse().ok().map(Duration::from_millis);
 
     let mut context = Context::default();
     context.key = parsed(headers, header::KEY, "1 to 255 characters of ASCII", bounded)?;
@@ -190,6 +195,10 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
         bounded(&id[..id.floor_char_boundary(TEXT_BYTES_MAX)])
     });
     Ok(context)
+}
+
+fn millis(text: &str) -> Option<Duration> {
+    text.parse().ok().map(Duration::from_millis)
 }
 
 fn decoded(percent_encoded: &str) -> Option<Arc<str>> {

@@ -26,6 +26,7 @@ use super::stored::StoredCommand;
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::job_error::JobError;
+use crate::base::shard_rule::ShardRule;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::Commands;
 use crate::command::releases::peer_fields::check_input;
@@ -38,6 +39,8 @@ pub(crate) type AttemptResult = Result<StepResult, JobError>;
 #[derive(Default)]
 pub(crate) struct Catalog {
     entries: VecMap<&'static str, CatalogEntry>,
+    /// Set on a shard, so that a saga that cannot draw its own ids is reported.
+    pub(crate) shard_rule: Option<Arc<dyn ShardRule>>,
 }
 
 impl Catalog {

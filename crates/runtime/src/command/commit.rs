@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga_core::{AttemptId, Condition, Context, Fault, MessageId, NewEvent, Outcome};
-use catga_engine::{Effect, RecordedAnswer};
+use catga_engine::{Effect, RecordWrite, RecordedAnswer};
 use catga_journal::{Committed, Pending, Role};
 
 pub(crate) use self::internal_effect::InternalEffect;
@@ -34,6 +34,14 @@ use crate::command::releases::Releases;
 
 /// The first engine version that records a command's digest: a payload hash that ignores the order of sets and maps.
 const DIGESTS: u32 = 3;
+
+/// If the call is a send or a step of another application, makes `effect` name that job and its caller.
+pub(crate) fn add_receipt(context: &Context, effect: &mut Effect) {
+    if let Some(receipt) = &context.receipt {
+        let value = Some(receipt.value.clone());
+        effect.records.push(RecordWrite { key: receipt.key.clone(), value });
+    }
+}
 
 /// An effect that has been proposed, and whose verdict can be awaited.
 #[derive(Debug)]

@@ -53,6 +53,11 @@ pub(crate) async fn from_tx<A: Author>(
         Box::pin(commands.streams.tenants.admit_appends(tx)).await.map_err(A::not_admitted)?;
     }
 
+    // Shards: a guard sees only the events of this shard, and the name of a send applies only here.
+    if let Some(rule) = &commands.node.copied.of_shard {
+        tx.with_staged(|staged| rule.admit_staged(staged)).map_err(A::not_admitted)?;
+    }
+
     author.wait_for_upgrades(tx).await?;
 
     // Replaced sends: a named send takes the place of the waiting send of that name. Look up the old send's cause (the

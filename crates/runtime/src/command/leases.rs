@@ -75,6 +75,7 @@ pub(crate) async fn held_condition(
     token: u64,
 ) -> Result<Condition, Fault> {
     let name = checked_name(name)?;
+    node.copied.admit_lease(name)?;
     let key = LeaseRecord::key(name);
     let read_grant = || async {
         let stored = read::<LeaseRecord>(&*node.journal, &key).await?;

@@ -34,6 +34,10 @@ pub(crate) const FORMAT_OF_KEYS: u8 = 4;
 /// for example run a send that has expired.
 pub(crate) const FORMAT_OF_POLICIES: u8 = 5;
 
+/// The format of a shard's identity and of a saga's first event, if they draw ids that belong to the shard. An older
+/// build would repeat their work with other ids.
+pub(crate) const FORMAT_OF_OWN_IDS: u8 = 6;
+
 /// Encodes `value` in the ordinary format.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
     encode_as(FORMAT, value)
@@ -52,7 +56,7 @@ pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
 /// serves only for the message of the fault.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
-        Some(&(FORMAT..=FORMAT_OF_POLICIES)) => {
+        Some(&(FORMAT..=FORMAT_OF_OWN_IDS)) => {
             T::decode(value.slice(1..)).map_err(|error| unreadable(key, error))
         }
         Some(format) => Err(unreadable(key, format!("unknown format {format}; upgrade this node"))),

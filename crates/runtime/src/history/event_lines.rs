@@ -15,9 +15,10 @@
 //! - [`import`]: skips the lines that are already recorded, and collects the others into batches.
 //! - [`batch`]: carries a batch to the leader, and brings back the *receipt*, which says how many lines are recorded.
 //! - [`recording`]: checks the lines on the leader, and commits their effects.
+//! - [`own_streams`]: on a shard, refuses the streams that have events from elsewhere.
 //! - [`personal`]: encrypts the personal data in a line.
 //!
-//! [`export`] writes the history as such lines.
+//! [`export`] writes the history as such lines, and [`left_behind`] names what those lines lack.
 
 mod batch;
 mod event_types;
@@ -25,20 +26,24 @@ mod export;
 #[cfg(test)]
 mod fuzz;
 mod import;
+pub(crate) mod left_behind;
 mod line;
+mod own_streams;
 mod personal;
 mod recording;
 mod splitter;
 mod time;
 
 use bytes::Bytes;
-use catga_core::Fault;
+use catga_core::{Fault, Position};
 use catga_host::BoxFuture;
 
 use self::event_types::EventTypes;
+pub(crate) use self::export::is_internal;
 pub use self::export::{EventExport, ExportedPage};
 pub use self::import::{EventImport, ImportProgress};
-use crate::node::NodeInner;
+use self::left_behind::LeftBehind;
+use crate::node::{NodeInner, unexported};
 use crate::{Node, Unanswered};
 
 /// The name of the *question* (a request from one member to another) that carries a batch to the leader. With an empty
@@ -57,7 +62,11 @@ pub(crate) struct PortableEvents {
     answer: fn(&NodeInner, Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>>,
     /// Reads one page of an export.
     export: fn(&EventExport) -> BoxFuture<'_, Result<ExportedPage, Fault>>,
+    besides_events: CountUnexported,
 }
+
+/// Counts what an export lacks that ends at a position.
+type CountUnexported = fn(&Node, Option<Position>) -> BoxFuture<'_, Result<Vec<LeftBehind>, Fault>>;
 
 impl Default for PortableEvents {
     fn default() -> Self {
@@ -66,6 +75,7 @@ impl Default for PortableEvents {
             submit: |node, batch| Box::pin(batch::submit(node, batch)),
             answer: |node, batch| Box::pin(batch::answer(node, batch)),
             export: |export| Box::pin(export.read_page()),
+            besides_events: |node, end| Box::pin(unexported::count(node, end)),
         }
     }
 }

@@ -48,6 +48,8 @@ pub struct Events {
     is_back: bool,
     /// The tenant of the call that has created the selection. If it is `None`, the events of all tenants are read.
     tenant: Option<Arc<str>>,
+    /// True if the tags are those of an operator, to which the rule of shards does not apply.
+    has_operators_tags: bool,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -68,7 +70,15 @@ impl Events {
     pub(crate) fn all(node: Arc<dyn Running>) -> Self {
         let selection = Selection::default();
         let tenant = Context::current().tenant;
-        Self { node, selection, after: None, before: None, is_back: false, tenant }
+        Self {
+            node,
+            selection,
+            after: None,
+            before: None,
+            is_back: false,
+            tenant,
+            has_operators_tags: false,
+        }
     }
 
     /// The events of one stream. This replaces any stream that was selected before.
@@ -98,6 +108,13 @@ impl Events {
     pub fn tag(mut self, tag: Tag) -> Self {
         self.selection.tags.push(tag);
         self
+    }
+
+    /// As [`tag`](Self::tag), for an operator, who may look for any tag on any shard.
+    #[doc(hidden)]
+    pub fn operators_tag(mut self, tag: Tag) -> Self {
+        self.has_operators_tags = true;
+        self.tag(tag)
     }
 
     /// The events that commands with this correlation id recorded.
@@ -194,12 +211,17 @@ impl Events {
     /// this too. A server calls this method first, so that it can fail before it begins a response.
     ///
     /// # Errors
-    /// When a cursor belongs to another incarnation, as after a restore, or the selected stream belongs to another
-    /// shard.
+    /// When a cursor belongs to another incarnation, as after a restore, or the selected stream or tag belongs to
+    /// another shard.
     pub fn check_places(&self) -> Result<(), Fault> {
         let node = self.context();
         if let Some(stream) = &self.selection.stream {
             node.copied.check_shard(stream)?;
+        }
+        if let Some(rule) = &node.copied.of_shard
+            && !self.has_operators_tags
+        {
+            self.selection.tags.iter().try_for_each(|tag| rule.admit_tag(tag))?;
         }
         for cursor in [self.after, self.before].into_iter().flatten() {
             check_incarnation(&*node.journal, cursor.position())?;

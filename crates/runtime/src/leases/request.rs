@@ -5,6 +5,7 @@ use catga_core::Fault;
 use super::Leases;
 use super::table::Patience;
 use crate::Lease;
+use crate::command::leases::checked_name;
 
 /// A request for the lease with one name, from [`Node::lease`](crate::Node::lease). The request does not keep the node
 /// running.
@@ -22,11 +23,13 @@ impl LeaseRequest {
     ///
     /// # Errors
     /// `invalid-message` for an empty name or one of more than 255 bytes, `overloaded` if the process holds or waits
-    /// for 1,024 other leases, and `shutting-down`.
+    /// for 1,024 other leases, `wrong-shard` for the lease of [another shard](crate::Shards::lease), and
+    /// `shutting-down`.
     ///
     /// # Cancel safety
     /// Dropping the future releases the lease if it was granted meanwhile.
     pub async fn acquire(self) -> Result<Lease, Fault> {
+        self.check_shard()?;
         let lease = self.leases.acquire(&self.name, Patience::Patient).await?;
         Ok(lease.expect("a patient waiter is never refused"))
     }
@@ -42,7 +45,12 @@ impl LeaseRequest {
     /// # Cancel safety
     /// As [`acquire`](Self::acquire).
     pub async fn try_acquire(self) -> Result<Option<Lease>, Fault> {
+        self.check_shard()?;
         self.leases.acquire(&self.name, Patience::Impatient).await
+    }
+
+    fn check_shard(&self) -> Result<(), Fault> {
+        self.leases.scheduler.node.copied.admit_lease(checked_name(&self.name)?)
     }
 }
 

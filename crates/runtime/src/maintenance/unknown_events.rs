@@ -197,7 +197,7 @@ impl Search {
             let stream = &event.meta.stream;
             // In a stream that is copied from another application, unknown events are normal: a program declares only
             // the events that it needs.
-            let is_own_stream = node.copied.check_own(stream).is_ok();
+            let is_own_stream = node.copied.source_of(stream.category()).is_none();
             if !is_own_stream || self.reported.len() >= FINDINGS_MAX {
                 continue;
             }

@@ -16,13 +16,14 @@ use catga_journal::{EffectOutline, EffectSearch, HistoryReaders, Journal};
 
 use crate::applications::copies::cursor::copied_from;
 use crate::calls::ImportRecord;
+use crate::calls::receipt::Receipt;
 use crate::command::admission::job_keys;
 use crate::command::lineage::Lineage;
 use crate::command::sends::PassedCause;
 use crate::command::stored::decode;
 use crate::node::NodeInner;
 use crate::sagas;
-use crate::sagas::OpenSaga;
+use crate::sagas::{OpenSaga, SagaName};
 use crate::scheduler::pointer;
 use crate::sends;
 use crate::sends::SendRecord;
@@ -45,6 +46,21 @@ pub struct Trail {
     pub sends: Vec<(String, String)>,
     /// The sagas whose records the effect changes.
     pub sagas: Vec<StreamName>,
+    /// Set if this is the first effect of a send or a step of another application.
+    pub sender: Option<JobSender>,
+}
+
+/// The send, step or compensation of another application that has led to an effect.
+#[derive(Clone, Debug)]
+pub struct JobSender {
+    /// The calling application or shard.
+    pub application: String,
+    /// The name of the send, or that of the saga as `COMMAND/KEY[/PRINCIPAL]`.
+    pub name: String,
+    /// The saga; `None` for a send.
+    pub saga: Option<SagaName>,
+    /// True for the compensation of a step.
+    pub is_compensation: bool,
 }
 
 /// The work that has recorded an effect. Sagas have no variant here; [`Trail::sagas`] names them.
@@ -56,8 +72,8 @@ pub enum Actor {
     Call {
         /// The name of the command.
         command: Option<String>,
-        /// The calling application. `None` for a send or a step that has run in the name of a user, since only the user
-        /// is recorded then.
+        /// The calling application. `None` if an earlier build has run or called a send or a step in the name of a
+        /// user, since only the user was recorded then.
         application: Option<String>,
     },
     /// An attempt at a send.
@@ -102,9 +118,10 @@ impl<'n> Trails<'n> {
         let mut sends = Vec::new();
         let mut sagas = Vec::new();
         for record in &effect.records {
-            // A non-empty label marks the record of a new send, and is the name of its command; see `label` below.
-            if !record.label.is_empty() {
-                let name = &record.key.as_str()[sends::PREFIX.len()..];
+            // The label of a new send is the name of its command; see `label` below.
+            if !record.label.is_empty()
+                && let Some(name) = record.key.as_str().strip_prefix(sends::PREFIX)
+            {
                 sends.push((name.to_owned(), record.label.clone()));
             }
             if record.key.as_str().starts_with(sagas::PREFIX) {
@@ -112,8 +129,14 @@ impl<'n> Trails<'n> {
             }
         }
 
+        let sender = Receipt::of_caller(&effect).map(|(application, receipt)| JobSender {
+            application: application.to_owned(),
+            saga: receipt.step.map(|_| SagaName::of_job(&receipt.name)),
+            name: receipt.name,
+            is_compensation: receipt.is_compensation,
+        });
         let actor = self.actor(&effect).await?;
-        Ok(Some(Trail { effect, actor, sends, sagas }))
+        Ok(Some(Trail { effect, actor, sends, sagas, sender }))
     }
 
     /// Infers which work has recorded `effect`. If it shows no sign of a send, a subscriber or an import, it is
@@ -251,7 +274,9 @@ fn command_or_call(effect: &EffectOutline) -> Actor {
 
     let principal = effect.metadata.principal.as_deref();
     let mut callers = [key_owner, principal].into_iter().flatten();
-    let application = callers.find_map(|caller| caller.strip_prefix(APPLICATION_PREFIX));
+    let application = Receipt::of_caller(effect)
+        .map(|(application, _)| application)
+        .or_else(|| callers.find_map(|caller| caller.strip_prefix(APPLICATION_PREFIX)));
     let has_remote_caller = application.is_some() || key_owner == Some(job_keys::OWNER);
 
     // A command with a cause in this journal was sent from within this application, whoever its principal is.
@@ -279,6 +304,7 @@ fn send_of_pointer(key: &StreamName) -> Option<&str> {
 /// | the record of a new send | the name of the send's command |
 /// | the record of a send that is written again | empty |
 /// | the pointer of a send, the record of a saga, or the cursor of a subscriber | empty |
+/// | the receipt of a job between two applications | the receipt |
 fn label(write: &RecordWrite) -> Option<String> {
     let key = &write.key;
     if key.as_str().starts_with(sends::PREFIX) {
@@ -296,7 +322,7 @@ fn label(write: &RecordWrite) -> Option<String> {
     let reveals_actor = send_of_pointer(key).is_some()
         || key.as_str().starts_with(sagas::PREFIX)
         || Subscriptions::of_cursor(key).is_some();
-    reveals_actor.then(String::new)
+    reveals_actor.then(String::new).or_else(|| Receipt::label(write))
 }
 
 /// Tells a compaction what it must keep of old effects: the writes that `label` selects, and the recorded answers that

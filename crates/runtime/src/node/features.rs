@@ -92,6 +92,12 @@ impl Node {
         EventExport::new(self.clone())
     }
 
+    /// As [`export_events`](Self::export_events), but divides the lines among the future `shards`, and reports what
+    /// they will lack. It reads the events of all tenants. `docs/recipes/grow-to-shards.md` has the steps of a move.
+    pub fn export_for_shards(&self, shards: &crate::Shards) -> crate::ShardExport {
+        crate::ShardExport::from_source(Box::new(self.clone()), shards)
+    }
+
     /// The states that the aggregate `key` has had.
     ///
     /// ```

@@ -13,6 +13,7 @@ use catga_host::{BoxFuture, timeout};
 use parking_lot::Mutex;
 
 use super::{NodeInner, pauses};
+use crate::applications::exports::other_nodes;
 use crate::command::forward::question::PeerQuestion;
 use crate::history::event_lines;
 use crate::views::copies as view_copies;
@@ -101,6 +102,12 @@ impl<'n> Questions<'n> {
 
 /// Answers a `question` of a peer or of this node, within the question's limits of time and size.
 pub(crate) async fn answer(node: &NodeInner, question: PeerQuestion) -> Result<Bytes, Unanswered> {
+    // A node that shuts down still runs the handlers that have begun, so it must answer this question.
+    if question.name == other_nodes::QUESTION
+        && let Some(server) = &node.applications.server
+    {
+        return Ok((server.answer_peer)(server, &question.body));
+    }
     if !node.context.lifecycle.is_running() {
         return Err(Unanswered::Stopping);
     }

@@ -82,7 +82,7 @@ impl SagaJob {
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             counts.add_job(&name, record.incarnation);
             note_problem(counts, &name, &record);
-            let group = (command_in(&name), record.state().as_str());
+            let group = (command_in(&name).to_owned(), record.state().as_str());
             *by_command_and_state.entry(group).or_default() += 1;
         }
 
@@ -127,11 +127,15 @@ impl Job for SagaJob {
     }
 
     fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {
-        Either::Left(ready(command_in(name)))
+        Either::Left(ready(command_in(name).to_owned()))
     }
 
-    fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(worker::run(&self.sagas, &self.event_waits, &self.resting, mailbox))
+    fn run<'a>(
+        &'a self,
+        runner: &'a Runner,
+        mailbox: &'a Mailbox,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(worker::run(&self.sagas, &self.event_waits, &self.resting, runner, mailbox))
     }
 
     fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {
@@ -149,8 +153,8 @@ impl Job for SagaJob {
 }
 
 /// The command of the saga `name`, which is `COMMAND/KEY[/PRINCIPAL]`.
-fn command_in(name: &str) -> String {
-    name.split('/').next().unwrap_or_default().to_owned()
+pub(super) fn command_in(name: &str) -> &str {
+    name.split('/').next().unwrap_or_default()
 }
 
 /// Notes the most serious problem of the saga `name`, if it has any.

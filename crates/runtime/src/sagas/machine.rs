@@ -127,6 +127,7 @@ use catga_core::{Fault, StreamName};
 
 use self::attempts::Attempts;
 use self::open_steps::OpenSteps;
+pub(super) use self::remote_calls::AwaitedCallees;
 use self::remote_calls::RemoteCalls;
 use self::run::Run;
 use self::signals::Signals;
@@ -138,6 +139,7 @@ use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Work;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
+use crate::scheduler::runner::Runner;
 
 /// One saga in memory: its recorded state, its function, and its running attempts.
 pub(crate) struct Machine {
@@ -259,14 +261,17 @@ impl Machine {
 
     /// Starts the attempts that are due. Returns the first due command whose handler takes a `Tx`, for the worker to
     /// run.
-    pub(super) fn start_attempts(&mut self) -> Option<TxCommand> {
+    pub(super) fn start_attempts(&mut self, runner: &Runner) -> Option<TxCommand> {
         let Self { run, function, attempts, remote_calls, error_watch, .. } = self;
         // Renew `error_watch` only while no attempt runs, since it must be older than every running attempt.
         if attempts.is_empty() {
             *error_watch = run.scheduler.node.error_texts.watch();
         }
         if run.saga.history.has_remote_steps {
-            attempts.has_polled_function |= remote_calls.start(run, function.as_deref_mut());
+            attempts.has_polled_function |=
+                remote_calls.start(run, function.as_deref_mut(), runner);
+        } else {
+            remote_calls.away.clear();
         }
         attempts.start(run, function.as_deref_mut())
     }
@@ -292,6 +297,32 @@ impl Machine {
     /// True if attempts are running, and all of them run in other applications.
     pub(super) fn only_calls_applications(&self) -> bool {
         self.attempts.is_empty() && !self.remote_calls.is_empty()
+    }
+
+    /// The other applications that the saga waits for. `None` if there are none, or an attempt runs on this node.
+    pub(super) fn awaited_callees(&self) -> Option<AwaitedCallees> {
+        if !self.run.saga.history.has_remote_steps || !self.attempts.is_empty() {
+            return None;
+        }
+        self.remote_calls.callees()
+    }
+
+    /// True if a due attempt has not been started, because its callee is away.
+    pub(super) fn has_callee_away(&self) -> bool {
+        !self.remote_calls.away.is_empty()
+    }
+
+    /// True if an attempt on this node is due, and has not been started.
+    pub(super) fn has_local_attempt_due(&self) -> bool {
+        self.attempts.runnable(&self.run, self.function.as_deref()).next().is_some()
+    }
+
+    /// True if something has happened that no effect has recorded yet.
+    pub(super) fn may_advance(&self) -> bool {
+        self.attempts.has_polled_function
+            || !self.attempts.results.is_empty()
+            || self.remote_calls.has_ended()
+            || self.run.saga.has_changes()
     }
 
     /// True if no attempt is running, so that dropping the machine would repeat none.

@@ -6,8 +6,10 @@
 //! loaded again; [`StopReason`] lists these cases.
 //!
 //! This file loads the saga, and handles the end of a worker. [`step_loop`] is the loop of commits and attempts in
-//! between, and [`tx_command`] runs a step whose handler takes a `Tx`.
+//! between, and [`tx_command`] runs a step whose handler takes a `Tx`. [`callees`] frees the worker's slot while the
+//! saga waits for other applications.
 
+mod callees;
 mod step_loop;
 mod tx_command;
 
@@ -30,6 +32,7 @@ use super::{EventWaits, SagaId, SagaRuntime};
 use crate::base::supervisor::Interrupted;
 use crate::command::stored::unreadable;
 use crate::scheduler::Scheduler;
+use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::saga::worker";
@@ -43,6 +46,7 @@ struct Worker<'a> {
     /// Set only in the test of a saga.
     hook: Option<&'a dyn SagaHook>,
     event_waits: &'a EventWaits,
+    runner: &'a Runner,
     /// Receives the saga's pointers when they are due.
     mailbox: &'a Mailbox,
     /// Only the futures of one task share the machine, so the lock is never contended.
@@ -81,6 +85,7 @@ pub(super) async fn run(
     sagas: &Arc<SagaRuntime>,
     event_waits: &EventWaits,
     resting: &RestingSagas,
+    runner: &Runner,
     mailbox: &Mailbox,
 ) -> Result<(), Fault> {
     let scheduler = &*sagas.scheduler;
@@ -125,7 +130,8 @@ pub(super) async fn run(
             machine.block_after(why);
         }
 
-        let mut worker = Worker::new(sagas, event_waits, mailbox, machine, caller, &recovery);
+        let mut worker =
+            Worker::new(sagas, event_waits, runner, mailbox, machine, caller, &recovery);
         let ran = pin!(worker.run()).instrument(span).await;
         match ran {
             Ok(()) => {
@@ -191,6 +197,7 @@ impl<'a> Worker<'a> {
     fn new(
         sagas: &'a SagaRuntime,
         event_waits: &'a EventWaits,
+        runner: &'a Runner,
         mailbox: &'a Mailbox,
         machine: Box<Machine>,
         caller: Option<oneshot::Sender<AnswerWithOffset>>,
@@ -200,6 +207,7 @@ impl<'a> Worker<'a> {
             scheduler: &sagas.scheduler,
             hook: sagas.hook.as_deref(),
             event_waits,
+            runner,
             mailbox,
             context: machine.run.context.clone(),
             machine: Mutex::new(machine),

@@ -43,7 +43,11 @@ pub(crate) trait Job: Send + Sync + 'static {
     /// handles.
     ///
     /// The worker calls this again after a fault, and as long as the mailbox has pointers.
-    fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>>;
+    fn run<'a>(
+        &'a self,
+        runner: &'a Runner,
+        mailbox: &'a Mailbox,
+    ) -> BoxFuture<'a, Result<(), Fault>>;
 
     /// Adds all open jobs to `counts`, and sets their metrics. Only the leader counts, whichever node owns the jobs.
     fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>>;

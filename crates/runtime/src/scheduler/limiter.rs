@@ -12,6 +12,7 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::time::{Clock, Time};
+use super::workers::LimitGuard;
 
 /// A job's concurrency limit. It is stored in the job's record and in its pointers.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -35,6 +36,17 @@ pub(crate) trait Limiter: Sync {
         limit: Limit,
         is_urgent: bool,
     ) -> bool;
+
+    /// Counts a due pointer against its limit at once, for a caller that starts the worker itself. Returns `None` if
+    /// the key has no room.
+    fn try_start(
+        &self,
+        command: &str,
+        clock: Clock,
+        pointer: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> Option<LimitGuard>;
 
     /// Notified when a full queue may have room again.
     fn room_freed(&self) -> &Notify;

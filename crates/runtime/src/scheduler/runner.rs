@@ -6,10 +6,13 @@
 
 use std::sync::Arc;
 
+use catga_host::BoxFuture;
 use catga_journal::Watermark;
 
+use super::gate::{Callee, Gate};
 use super::job::{Job, Queue};
-use super::workers::{Mailbox, Workers};
+use super::waiting_room::WaitingRoom;
+use super::workers::{Mailbox, WorkerPlace, Workers};
 use super::{SIGNALLED, Scheduler};
 use crate::base::race::unless;
 
@@ -19,6 +22,7 @@ pub(crate) struct Runner {
     pub(crate) workers: Workers,
     pub(super) queue: &'static Queue,
     pub(super) job: Box<dyn Job>,
+    pub(super) waiting_room: WaitingRoom,
     /// Signalled when the owner ends, which ends the workers.
     ended: Arc<Watermark>,
 }
@@ -32,7 +36,19 @@ impl Runner {
     ) -> Arc<Self> {
         let node = &scheduler.node;
         let workers = Workers::new(&node.supervisor, queue.work, (queue.running_max)(&node.limits));
-        Arc::new(Self { scheduler: Arc::clone(scheduler), workers, queue, job, ended })
+        let waiting_room = WaitingRoom::default();
+        let runner = Arc::new(Self {
+            scheduler: Arc::clone(scheduler),
+            workers,
+            queue,
+            job,
+            waiting_room,
+            ended,
+        });
+        let mut runners = scheduler.runners.lock();
+        runners.retain(|former| former.strong_count() > 0);
+        runners.push(Arc::downgrade(&runner));
+        runner
     }
 
     /// True if this node runs all or some jobs of this kind. A node that was started with `CATGA_HOLD_JOBS` runs none.
@@ -51,9 +67,58 @@ impl Runner {
         drop(self.scheduler.node.host.spawn(self.queue.name, Box::pin(worker)));
     }
 
+    /// Runs `task` until the owner ends or the node drains.
+    pub(super) fn spawn_until_drain(self: &Arc<Self>, task: BoxFuture<'static, ()>) {
+        let runner = Arc::clone(self);
+        let task = async move {
+            unless(runner.ended.reach(SIGNALLED), unless(runner.scheduler.draining(), task)).await;
+        };
+        drop(self.scheduler.node.host.spawn(self.queue.name, Box::pin(task)));
+    }
+
+    /// False if no job can be parked, because the waiting room is full or the node drains. A job then calls its callee
+    /// in any case.
+    pub(crate) fn can_park(&self) -> bool {
+        !self.scheduler.drain.has_begun() && !self.waiting_room.is_full()
+    }
+
+    /// True if a job must not call `callee` now, but wait for it.
+    pub(crate) fn is_away(&self, callee: &Callee) -> bool {
+        !callee.is_open(self.scheduler.node.host.now()) && self.can_park()
+    }
+
+    /// Moves the worker of `mailbox` into a slot of the callee of `gate`. Returns false if no such slot is free.
+    pub(crate) fn try_move_to(&self, gate: &Arc<Gate>, command: &str, mailbox: &Mailbox) -> bool {
+        // A job must not overtake those that wait.
+        (mailbox.is_at(gate) || !self.waiting_room.has_line(gate, command))
+            && self.try_move_ahead(gate, command, mailbox)
+    }
+
+    /// As [`try_move_to`](Self::try_move_to), but takes a free slot even if other jobs are parked. A slot that their
+    /// line already waits for is not free.
+    pub(crate) fn try_move_ahead(
+        &self,
+        gate: &Arc<Gate>,
+        command: &str,
+        mailbox: &Mailbox,
+    ) -> bool {
+        if mailbox.is_at(gate) {
+            return true;
+        }
+        let Some(slot) = self.workers.slots_at(gate, command).try_take() else { return false };
+        *mailbox.place.lock() = WorkerPlace::new(slot, Some(Arc::clone(gate)));
+        true
+    }
+
+    /// Moves the worker of `mailbox` back into an ordinary slot of `command`, as soon as one is free.
+    pub(crate) async fn move_back(&self, command: &str, mailbox: &Mailbox) {
+        let slot = self.workers.slots(command).take().await;
+        *mailbox.place.lock() = WorkerPlace::new(slot, None);
+    }
+
     /// Runs the job of `mailbox` until no due pointer is left.
-    async fn work(&self, mailbox: &Mailbox) {
-        let run = || self.job.run(mailbox);
+    async fn work(self: &Arc<Self>, mailbox: &Mailbox) {
+        let run = || self.job.run(self, mailbox);
         while !self.workers.release(mailbox) {
             // Keep the guards until this iteration ends, so that the job counts against its concurrency limit while it
             // runs.
@@ -62,6 +127,12 @@ impl Runner {
                 // The node is shutting down. Empty the mailbox, which ends this loop. The pointers stay in the journal,
                 // for the next owner.
                 mailbox.take();
+            }
+
+            let wait = mailbox.place.lock().wait.take();
+            if let Some(wait) = wait {
+                let park = wait.callees[0].gate.park;
+                park(self, *wait);
             }
         }
     }

@@ -3,6 +3,8 @@
 //! The limit, such as `limits.sends_running`, is the number of slots that all commands share. Each command also has a
 //! small reserve of its own. For example, with a limit of 64, one command's jobs may hang in all 64 shared slots, and
 //! each other command can still run 8 jobs.
+//!
+//! Each application that jobs call has as many slots again: see [`waiting_room`](super::waiting_room).
 
 use std::pin::pin;
 use std::sync::Arc;

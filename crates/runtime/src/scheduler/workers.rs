@@ -14,12 +14,14 @@ use catga_journal::Journal;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
+use super::gate::Gate;
 use super::slots::{Slot, Slots};
+use super::waiting_room::Wait;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
 /// While this guard lives, a job counts against its concurrency limit. Nothing is ever sent on the channel. The worker
 /// drops the guard when it has handled the pointer, which wakes the receiver in the [limiter](super::limiter).
-pub(super) type LimitGuard = oneshot::Sender<()>;
+pub(crate) type LimitGuard = oneshot::Sender<()>;
 
 /// The running jobs of one kind. Each has one worker, which occupies a *slot*: one of the limited places in which the
 /// jobs of its command may run.
@@ -37,6 +39,26 @@ pub(crate) struct Workers {
     shared: Arc<Semaphore>,
     /// The number of shared slots. It is also the most workers that any one command may have.
     limit: usize,
+    /// The slots for calls to other applications, by the name of the application.
+    at_callees: Mutex<VecMap<String, CalleeSlots>>,
+}
+
+/// The slots of the workers that call one other application.
+#[derive(Debug)]
+struct CalleeSlots {
+    shared: Arc<Semaphore>,
+    by_command: VecMap<String, Arc<Slots>>,
+}
+
+/// The slot that a worker occupies.
+#[derive(Debug)]
+pub(super) struct WorkerPlace {
+    /// It becomes free when it is replaced, or when the mailbox is dropped.
+    pub(super) _slot: Slot,
+    /// Set if the slot is one of a callee.
+    pub(super) gate: Option<Arc<Gate>>,
+    /// Set if the job is to be parked when [`Job::run`](super::job::Job::run) returns.
+    pub(super) wait: Option<Box<Wait>>,
 }
 
 /// The due pointers of one job that its worker has yet to handle.
@@ -54,8 +76,7 @@ pub(crate) struct Mailbox {
     limit_guards: Mutex<Vec<LimitGuard>>,
     /// Notified when a pointer is put in.
     filled: Notify,
-    /// The worker's slot, which becomes free when the mailbox is dropped.
-    _slot: Slot,
+    pub(super) place: Mutex<WorkerPlace>,
 }
 
 impl Workers {
@@ -69,6 +90,7 @@ impl Workers {
             slots: Mutex::default(),
             shared: Arc::new(Semaphore::new(limit)),
             limit,
+            at_callees: Mutex::default(),
         }
     }
 
@@ -81,6 +103,24 @@ impl Workers {
         let work = self.supervisor.work(self.kind, command);
         let slots = Arc::new(Slots::new(work, &self.shared, self.limit));
         by_command.insert(command.to_owned(), Arc::clone(&slots));
+        slots
+    }
+
+    /// The slots in which the jobs of `command` call the application of `gate`. They are created on first use.
+    pub(super) fn slots_at(&self, gate: &Gate, command: &str) -> Arc<Slots> {
+        let mut at_callees = self.at_callees.lock();
+        let known =
+            at_callees.get(&gate.application).and_then(|callee| callee.by_command.get(command));
+        if let Some(slots) = known {
+            return Arc::clone(slots);
+        }
+        let callee = at_callees.entry(gate.application.clone()).or_insert_with(|| CalleeSlots {
+            shared: Arc::new(Semaphore::new(self.limit)),
+            by_command: VecMap::new(),
+        });
+        let work = self.slots(command).work.clone();
+        let slots = Arc::new(Slots::new(work, &callee.shared, self.limit));
+        callee.by_command.insert(command.to_owned(), Arc::clone(&slots));
         slots
     }
 
@@ -118,7 +158,7 @@ impl Workers {
             pointers: Mutex::new(vec![pointer.clone()]),
             limit_guards: Mutex::new(Vec::from_iter(limit_guard)),
             filled: Notify::new(),
-            _slot: slot,
+            place: Mutex::new(WorkerPlace::new(slot, None)),
         });
         mailboxes.insert(job.to_owned(), Arc::clone(&mailbox));
         Some(mailbox)
@@ -147,7 +187,29 @@ impl Workers {
     }
 }
 
+impl WorkerPlace {
+    pub(super) fn new(slot: Slot, gate: Option<Arc<Gate>>) -> Self {
+        Self { _slot: slot, gate, wait: None }
+    }
+}
+
 impl Mailbox {
+    /// True if the worker occupies a slot of any callee.
+    pub(crate) fn is_at_callee(&self) -> bool {
+        self.place.lock().gate.is_some()
+    }
+
+    /// True if the worker occupies a slot of the callee of `gate`.
+    pub(crate) fn is_at(&self, gate: &Arc<Gate>) -> bool {
+        self.place.lock().gate.as_ref().is_some_and(|own| Arc::ptr_eq(own, gate))
+    }
+
+    /// Asks for the job to be [parked](super::waiting_room). `Job::run` must return next, and must not put the
+    /// pointers of `wait` back.
+    pub(crate) fn park(&self, wait: Wait) {
+        self.place.lock().wait = Some(Box::new(wait));
+    }
+
     /// Takes all pointers out of the mailbox.
     pub(crate) fn take(&self) -> Vec<StreamName> {
         std::mem::take(&mut self.pointers.lock())

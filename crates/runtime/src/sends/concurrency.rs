@@ -33,6 +33,7 @@ use crate::scheduler::Tasks;
 use crate::scheduler::limiter::{Limit, Limiter};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::time::{Clock, Now, Time};
+use crate::scheduler::workers::LimitGuard;
 
 /// The due sends with a limit, of all commands.
 ///
@@ -124,6 +125,17 @@ impl Limiter for LimitedSends {
             dispatcher
         });
         dispatcher.try_add(clock, pointer, limit, is_urgent)
+    }
+
+    fn try_start(
+        &self,
+        command: &str,
+        clock: Clock,
+        pointer: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> Option<LimitGuard> {
+        self.dispatchers.lock().get(command)?.try_start(clock, pointer, limit, is_urgent)
     }
 
     fn room_freed(&self) -> &Notify {

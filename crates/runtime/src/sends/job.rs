@@ -197,8 +197,12 @@ impl Job for SendJob {
         }))
     }
 
-    fn run<'a>(&'a self, mailbox: &'a Mailbox) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(worker::run(&self.sends, mailbox))
+    fn run<'a>(
+        &'a self,
+        runner: &'a Runner,
+        mailbox: &'a Mailbox,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(worker::run(&self.sends, runner, mailbox))
     }
 
     fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {

@@ -1,13 +1,28 @@
 //! Adds the overdue schedules to the health of a node. The other findings about sends and schedules come from the
 //! [job counts](crate::scheduler::job_counts).
+//!
+//! A node with imports also reports how many sends and sagas wait for their callees.
+
+use catga_journal::FillLevel;
 
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::part::Part;
+use crate::base::supervisor::WorkKind;
+use crate::scheduler::waiting_room::PARKED_MAX;
 use crate::sends::SendRuntime;
 
 impl Part for SendRuntime {
     fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
         found.extend(self.overdue_schedules());
+    }
+
+    fn held(&self, levels: &mut Vec<FillLevel>) {
+        if self.calls.links.0.is_empty() {
+            return;
+        }
+        let level = |what, kind| FillLevel::new(what, self.scheduler.parked(kind), PARKED_MAX);
+        levels.push(level("sends waiting for callees", WorkKind::Send));
+        levels.push(level("sagas waiting for callees", WorkKind::Saga));
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use catga_core::{Retry, SendPolicy, Timestamp};
 use prost::Message;
 
-use crate::scheduler::time::{Clock, Time};
+use crate::command::Commands;
+use crate::scheduler::time::{Clock, Now, Time};
 
 /// A [`SendPolicy`] in the record of a send. A zero means that the option is not set.
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -81,6 +82,19 @@ impl StoredPolicy {
     pub(super) fn may_be_ignored(self) -> bool {
         Self { is_urgent: false, ..self } == Self::default()
     }
+}
+
+/// True if there is an `expiry`, and that wall time has passed.
+pub(super) async fn has_passed(commands: &Commands, expiry: Option<Time>) -> bool {
+    let Some(expiry) = expiry else { return false };
+    if Now::of(commands).wall.as_millis() < expiry.ms {
+        return false;
+    }
+    // A wall clock that is wrong must not drop sends, so the other members confirm it, as for a date.
+    if !Now::of(commands).has_reached(expiry) {
+        commands.clock.confirm_wall().await;
+    }
+    Now::of(commands).has_reached(expiry)
 }
 
 /// Rounds up, so that a short time does not become the zero of an unset option.

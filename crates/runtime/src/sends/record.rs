@@ -200,10 +200,16 @@ impl SendRecord {
         Some(QUEUE.pointer(self.due?, self.nonce, name))
     }
 
-    /// When the send expires. A send that was passed to another application no longer does, since only the answer of
-    /// that application says whether it has run. Neither does a dead letter, which waits for an operator.
+    /// When this node drops the send. A dead letter waits for an operator instead, and a send that was passed to
+    /// another application has an [`expiry_at_callee`](Self::expiry_at_callee).
     pub(super) fn expiry(&self) -> Option<Time> {
         if self.job.is_some() || self.is_dead_letter() { None } else { self.policy().expiry() }
+    }
+
+    /// From when the attempts ask the other application to withdraw the send. Only its answer says whether the send has
+    /// run. A send with a saga key cannot be withdrawn, since the callee records nothing for such a send.
+    pub(super) fn expiry_at_callee(&self) -> Option<Time> {
+        if self.key.is_some() { None } else { self.policy().expiry() }
     }
 
     /// The key of the second pointer of a send that expires. That pointer is urgent and has no limit, so the send

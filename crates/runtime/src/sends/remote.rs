@@ -3,15 +3,76 @@
 //! Before its first attempt, the send is *bound* to the callee: its record gets a [`RemoteJob`]. All attempts then go
 //! to that callee, with the send's id as their idempotency key. So the command does not run twice even if a later
 //! release would route it elsewhere.
+//!
+//! While the callee is down, a send is neither bound nor attempted: it waits in the scheduler's
+//! [waiting room](crate::scheduler::waiting_room).
 
 use catga_core::saga::StepResult;
-use catga_core::{Context, Fault, FaultCode};
+use catga_core::{Context, Fault, FaultCode, ReceiptRecord, StreamName, payload_hash};
 
 use super::SendRecord;
+use super::policy::has_passed;
+use super::stored::StoredSend;
+use crate::base::job_error::{JobError, OwnError};
+use crate::calls::receipt::{Direction, Receipt};
 use crate::calls::{Calls, JobAnswer, JobCall, RemoteJob};
 use crate::command::catalog::AttemptResult;
+use crate::command::commit::Writes;
 use crate::command::sends::CauseOfJob;
 use crate::command::stored::StoredCommand;
+use crate::scheduler::gate::{Callee, Need};
+use crate::scheduler::runner::Runner;
+use crate::scheduler::waiting_room::Wait;
+use crate::scheduler::workers::Mailbox;
+
+/// Parks the due `send` and returns true, if its callee is away or has no free slot. Otherwise the worker may go on,
+/// and is in a slot of the callee if it is about to call one.
+pub(super) fn waits_for_callee(
+    calls: &Calls,
+    runner: &Runner,
+    mailbox: &Mailbox,
+    send: &StoredSend,
+    pointers: &[StreamName],
+) -> bool {
+    let record = &send.record;
+    let Some(callee) = callee_of(calls, record) else { return false };
+    let command = &record.command.name;
+    // A send that is not bound yet makes no call now, and so needs no slot of the callee.
+    let has_slot = || match (&record.job, record.limit) {
+        (None, _) => true,
+        // After an outage, the line returns a key's backlog to the limiter. If those sends had to join that line again,
+        // they would circle between the two while the callee is idle.
+        (Some(_), Some(_)) => runner.try_move_ahead(&callee.gate, command, mailbox),
+        (Some(_), None) => runner.try_move_to(&callee.gate, command, mailbox),
+    };
+    if (!runner.is_away(&callee) && has_slot()) || !runner.can_park() {
+        return false;
+    }
+
+    mailbox.park(Wait {
+        command: command.clone(),
+        pointers: pointers.iter().filter(|pointer| send.has_pointer(pointer)).cloned().collect(),
+        callees: vec![callee],
+        is_urgent: record.policy().is_urgent,
+        at_most: None,
+        limit: record.limit,
+    });
+    true
+}
+
+/// The other application that `send` may have to wait for.
+fn callee_of(calls: &Calls, send: &SendRecord) -> Option<Callee> {
+    if calls.links.0.is_empty() {
+        return None;
+    }
+    let has_own_retry = send.policy().retry().is_some();
+    match &send.job {
+        Some(job) if has_own_retry => calls.links.callee(&job.application, Need::Nothing),
+        Some(job) => calls.links.callee(&job.application, Need::Readiness),
+        None if has_own_retry => None,
+        None => calls.links.callee(&calls.catalog.callee_of(&send.command)?, Need::Response),
+    }
+}
 
 /// Binds `send` to its callee, if another application runs its command.
 ///
@@ -48,14 +109,20 @@ pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool,
 
 /// Calls the callee of `job` once, with the send's `command` in the current schema.
 ///
-/// If the command is a saga, the send is done once that saga has begun, just as within one application.
+/// If the command is a saga, the send is done once that saga has begun, just as within one application. If the send
+/// has expired and the callee withdraws it, the error is [`OwnError::Expired`].
+///
+/// If the send `name` has had an effect at the callee, its receipt is added to the writes of its `removal`.
 pub(super) async fn attempt(
     calls: &Calls,
+    name: &str,
     send: &SendRecord,
     job: &RemoteJob,
     command: StoredCommand,
     context: &Context,
+    removal: &mut Writes,
 ) -> AttemptResult {
+    let has_expired = has_passed(&calls.commands, send.expiry_at_callee()).await;
     let origin = send.id.clone();
     let context = context.clone();
     let cause = send.cause_of_handler();
@@ -72,7 +139,14 @@ pub(super) async fn attempt(
         recorded_at: if is_later_in_series { None } else { send.sent_at },
         ..CauseOfJob::default()
     };
+    let mut receipt = Receipt {
+        name: name.to_owned(),
+        command: job.command.clone(),
+        origin: payload_hash(origin.as_bytes()),
+        ..Receipt::default()
+    };
     let call = JobCall {
+        receipt: receipt.clone(),
         cause: Some(cause),
         job: job.clone(),
         origin,
@@ -81,9 +155,35 @@ pub(super) async fn attempt(
         is_withdrawal: false,
         waits_for_saga: false,
         saga_key: send.key.clone(),
+        time_limit: send.policy().attempt_timeout(),
+        has_expired,
     };
     let answer = call.attempt(calls).await?;
+    if let JobAnswer::Recorded { result, is_external, at, saga_begun, .. } = &answer
+        && (*is_external || saga_begun.is_some() || matches!(result, StepResult::Reply(_)))
+    {
+        receipt.incarnation = at.incarnation;
+        receipt.offset = saga_begun.unwrap_or(at.offset.0);
+        let ReceiptRecord { key, value } = receipt.record(Direction::To, &job.application);
+        removal.put(key, value);
+    }
+    if has_expired && is_withdrawn(&answer) {
+        let error = JobError::permanent_because("the send has expired".to_owned());
+        return Err(error.with_own(OwnError::Expired));
+    }
     Ok(result_of_send(answer, job))
+}
+
+/// True if the callee has recorded that it makes no further attempt. It answers `step-timed-out` if a handler without a
+/// `Tx` has made attempts before.
+fn is_withdrawn(answer: &JobAnswer) -> bool {
+    match answer {
+        JobAnswer::Withdrawn(_) => true,
+        JobAnswer::Recorded { result: StepResult::Fault(fault), .. } => {
+            fault.code() == FaultCode::StepTimedOut
+        }
+        _ => false,
+    }
 }
 
 /// What the callee's `answer` means for the send. A fault makes the send a dead letter.

@@ -71,6 +71,7 @@ pub(super) async fn begin_by_send(
         cause: Some(send.cause_of_handler()),
         series: send.series_id().unwrap_or_default(),
         id_salt: commands.saga_salt.get(journal).await?,
+        id_shard: commands.node.shard_of_saga_ids().await?,
         ..RunStart::default()
     };
     // A send with a key acts as if its sender had called the saga directly with that key. `call` is the context of that

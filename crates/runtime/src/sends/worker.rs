@@ -20,26 +20,32 @@ use catga_core::{Fault, StreamName};
 use tracing::Instrument;
 
 use self::due_send::DueSend;
-use super::SendRuntime;
 use super::schedules::Occurrence;
 use super::stored::{StoredSend, failures_key};
+use super::{SendRuntime, remote};
 use crate::command::balance::Workload;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::scheduler::Scheduler;
+use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
 const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
 
 /// Handles all pointers in `mailbox`. After a fault they are put back, so that the next call handles them again.
-pub(super) async fn run(sends: &SendRuntime, mailbox: &Mailbox) -> Result<(), Fault> {
+pub(super) async fn run(
+    sends: &SendRuntime,
+    runner: &Runner,
+    mailbox: &Mailbox,
+) -> Result<(), Fault> {
     let pointers = mailbox.take();
-    handle_pointers(sends, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
+    handle_pointers(sends, runner, mailbox, &pointers).await.inspect_err(|_| mailbox.put(pointers))
 }
 
 /// Drops the send if it has expired, or attempts it if one of the due `pointers` belongs to it. Then deletes the stale
 /// pointers.
 async fn handle_pointers(
     sends: &SendRuntime,
+    runner: &Runner,
     mailbox: &Mailbox,
     pointers: &[StreamName],
 ) -> Result<(), Fault> {
@@ -75,7 +81,10 @@ async fn handle_pointers(
         let work = &mailbox.work;
         let due_send = DueSend { sends, scheduler, work, name, send, context, removal };
         let has_expired = may_expire && Box::pin(due_send.drop_if_expired()).await?;
-        if is_due && !has_expired {
+        if is_due
+            && !has_expired
+            && !remote::waits_for_callee(&sends.calls, runner, mailbox, &due_send.send, pointers)
+        {
             due_send.run().instrument(span).await?;
         }
         work.advanced();

@@ -11,6 +11,7 @@
 //! - [`beginning`] records the first cursor of a new subscriber that has no owner yet.
 //! - [`durable_offset`] tells retention which events subscribers may still need.
 //! - [`reader`] tells operators what a subscriber has done with one event.
+//! - [`undelivered`] counts the events that a subscriber has not processed.
 
 pub(crate) mod beginning;
 pub(crate) mod cursor;
@@ -21,3 +22,4 @@ pub(crate) mod progress;
 pub(crate) mod reader;
 pub(crate) mod recording;
 pub(crate) mod records;
+pub(crate) mod undelivered;

@@ -53,6 +53,9 @@ pub(crate) trait NodeIndexer: Debug + Send + Sync {
     /// The name in metrics and findings, such as `order.indexes`.
     fn name(&self) -> &'static str;
 
+    /// The name of each index, such as `order.customer` for the method `customer` of the aggregate `order`.
+    fn index_names(&self) -> Vec<String>;
+
     /// Makes the indexer save its stores below `dir`. Without this call, they are only in memory.
     fn store_in(&self, dir: &NamedFiles);
 

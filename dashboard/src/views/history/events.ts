@@ -15,7 +15,9 @@ export function callerOf(
   if (!job) return principal;
   const kind = tOr(`history.job.${job.kind}`, {}, job.kind);
   const named = isNamed && job.name ? t('history.namedJob', { kind, name: job.name }) : kind;
-  return principal ? t('history.onBehalf', { job: named, principal }) : named;
+  const { application } = job;
+  const placed = application ? t('history.jobOf', { job: named, application }) : named;
+  return principal ? t('history.onBehalf', { job: placed, principal }) : placed;
 }
 
 export function streamLink(stream: string, at?: string): string {

@@ -40,7 +40,7 @@ impl LocalShards {
         match below.chain([self.parent.clone()]).find(|dir| is_of_node(dir)) {
             Some(dir) => Err(format!(
                 "{} has a journal, which new shards would not read: make it the DATA_DIR of its node, or set \
-                 DATA_DIR to another directory",
+                 DATA_DIR to another directory and move the data as in docs/recipes/grow-to-shards.md",
                 dir.display()
             )),
             None => Ok(()),

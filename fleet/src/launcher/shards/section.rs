@@ -10,7 +10,7 @@ use serde::Deserialize;
 #[derive(clap::Args)]
 #[group(skip)]
 pub(super) struct ShardOptions {
-    /// The number of shards, which cannot change later; see docs/operate/shards.md [env: SHARDS__COUNT].
+    /// The number of shards. Only a move with a stop changes it; see docs/operate/shards.md [env: SHARDS__COUNT].
     #[arg(long, global = true, value_name = "COUNT")]
     pub(super) shards: Option<usize>,
     /// Run or operate only this shard, counted from 0 [env: SHARDS__OWN].

@@ -29,6 +29,8 @@ pub(super) async fn run(
     application.loader = application.loader.section::<Section>("shards");
     let (mut section, given) = (config.section::<Section>("shards")?, config.framework());
     let (count, own) = (flags.shards.or(section.count), flags.shard.or(section.own));
+    let shards = (sharding.shards)(count.unwrap_or(1));
+    application.shards = Some(shards.clone());
     match (own, options.command()) {
         (None, Some(command)) if needs_shard(command) => {
             return Err(format!("this command is for one journal: {NEEDS_SHARD}").into());
@@ -36,7 +38,6 @@ pub(super) async fn run(
         (None, Some(_)) => return application.perform(options.task(&application)?).await,
         _ => {}
     }
-    let shards = (sharding.shards)(count.unwrap_or(1));
     let names = shards.applications().to_vec();
     // The parent of all shards checks the settings as shard 0 will.
     let shard = choose(&names, count, own.unwrap_or(0))?;

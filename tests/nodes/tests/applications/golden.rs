@@ -1,11 +1,13 @@
 //! Opens `tests/golden/calls`: two data directories, with a step and a send that have run and have no answer yet.
 //! `tests/golden/hand-over` has a monolith after its hand-over, and the backup of that. In
 //! `tests/golden/copy-start`, the importer is from before its first read, and its source has answered that read.
+//! In `tests/golden/lost-jobs`, each side has been restored once, and has lost a send.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use catga::DataDir;
+use catga::applications::LostBy;
 use catga::tools::{Which, restore};
 use catga_host::TokioHost;
 use catga_testkit::Wait;
@@ -138,5 +140,54 @@ async fn a_copy_from_now_begins_where_its_source_has_stored() {
     let payments = start_payments(dir.path(), &calls).await;
     let orders = start_copying_from_now(&dir.path().join("orders"), &calls).await;
     wait_for(&orders, &[2]).await;
+    tokio::join!(orders.shutdown(), payments.shutdown());
+}
+
+async fn write_lost_jobs(dir: &Path) {
+    let backups = tempfile::tempdir().expect("a directory");
+    let mut nodes = start(dir, &MemoryCalls::new()).await;
+    for (application, name) in [(PAYMENTS, "payments"), (ORDERS, "orders")] {
+        // The first send binds the import, and the second one is lost.
+        for is_lost in [false, true] {
+            if is_lost {
+                nodes[application].backup(backups.path().join(name)).await.expect("a backup");
+            }
+            nodes[ORDERS].send(Transact::SendCharge(1)).await.expect("recorded");
+            let sends = async || nodes[ORDERS].sends().list("", 1).await.expect("listed").items;
+            Wait::secs(30).until_async("the send", async || sends().await.is_empty()).await;
+        }
+        let node_name = nodes[application].name().to_string();
+        tokio::join!(nodes[ORDERS].shutdown(), nodes[PAYMENTS].shutdown());
+        drop(nodes);
+        std::fs::remove_dir_all(dir.join(name)).expect("removed");
+        let restored = restore(backups.path().join(name), Which::Latest, dir.join(name), node_name);
+        restored.await.expect("restored");
+        nodes = start(dir, &MemoryCalls::new()).await;
+        nodes[application].resume_restored().await.expect("resumed");
+        nodes[ORDERS].import("payments").resume().await.expect("resumed");
+    }
+    tokio::join!(nodes[ORDERS].shutdown(), nodes[PAYMENTS].shutdown());
+
+    // A restore allocates megabytes in advance, which the repository need not keep.
+    for name in ["orders", "payments"] {
+        std::fs::remove_dir_all(dir.join(name).join("reserve")).expect("removed");
+        let log = dir.join(name).join("log/0000000000000001.log");
+        let log = std::fs::File::options().write(true).open(log).expect("it exists");
+        log.set_len(8192).expect("shortened");
+    }
+}
+
+/// `GOLDEN_LOST_JOBS=DIR` writes such a directory.
+#[tokio::test]
+async fn stored_lost_jobs_and_receipts_are_listed() {
+    if let Some(dir) = std::env::var_os("GOLDEN_LOST_JOBS") {
+        write_lost_jobs(dir.as_ref()).await;
+    }
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/lost-jobs"), dir.path());
+    let [orders, payments] = start(dir.path(), &MemoryCalls::new()).await;
+    let lost = orders.import("payments").lost().await.expect("listed");
+    let jobs: Vec<_> = lost.jobs.iter().map(|job| (job.lost_by, job.command.as_deref())).collect();
+    assert_eq!(jobs, [(LostBy::Callee, Some("pay.charge")), (LostBy::Caller, Some("pay.charge"))]);
     tokio::join!(orders.shutdown(), payments.shutdown());
 }

@@ -2,7 +2,12 @@
 
 mod bank;
 mod calls;
+mod growth;
+mod ids;
 mod lists;
 mod people;
+mod placement;
+mod restores;
 mod saga_keys;
 mod start;
+mod stored_streams;

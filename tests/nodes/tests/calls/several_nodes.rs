@@ -119,7 +119,7 @@ fn retries_and_withdrawals_take_about_as_long_as_on_one_node() {
 }
 
 #[test]
-fn doubled_requests_never_run_on_two_nodes_at_once() {
+fn doubled_requests_do_not_overlap_while_the_nodes_reach_each_other() {
     for (seed, delay) in [(1, ms(2)), (2, SECOND)] {
         run(seed, async |host| {
             let world = World::start(&host, 3).await;
@@ -130,6 +130,17 @@ fn doubled_requests_never_run_on_two_nodes_at_once() {
             assert!(!world.runs.have_overlapped.load(Relaxed));
         });
     }
+}
+
+#[test]
+fn a_node_that_shuts_down_keeps_the_attempt_that_it_runs() {
+    run(1, async |host| {
+        let world = World::start(&host, 3).await;
+        let stop = async { world.banks[world.node_at_work().await].shutdown().await };
+        let ((is_paid, runs, _), _) =
+            tokio::join!(world.pay(Wire { failures: 0, takes: 8 * SECOND }, 9), stop);
+        assert_eq!((is_paid, runs), (true, 1));
+    });
 }
 
 #[test]
@@ -144,8 +155,8 @@ fn another_node_goes_on_after_a_shutdown() {
 }
 
 #[test]
-fn the_job_of_a_killed_node_waits_for_its_return_or_its_timeout() {
-    for (returns, expected) in [(true, SECOND..20 * SECOND), (false, 20 * SECOND..40 * SECOND)] {
+fn the_job_of_a_killed_node_goes_on_within_seconds() {
+    for returns in [true, false] {
         run(1, async |host| {
             let world = World::start(&host, 3).await;
             let kill = async {
@@ -155,7 +166,7 @@ fn the_job_of_a_killed_node_waits_for_its_return_or_its_timeout() {
             };
             let ((is_paid, _, time), _) =
                 tokio::join!(world.pay(Wire { failures: 0, takes: SECOND }, 9), kill);
-            assert!(is_paid && expected.contains(&time), "{time:?}");
+            assert!(is_paid && time < 10 * SECOND, "{time:?}");
         });
     }
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use catga::resilience::Retry;
 use catga_fuzz::by_tier;
+use catga_tests::TestCluster;
 use futures_util::future::{join_all, select};
 
 use crate::fixture::*;
@@ -424,18 +425,24 @@ fn the_external_compensation_of_an_external_step_is_repeated_a_day_later() {
 
 #[test]
 fn a_slow_handler_without_a_tx_runs_on_one_node_of_the_callee() {
-    run(1, async |host| {
-        let mut shop = Shop::new(&host, function!(|saga| saga.send(Ring(45)).await));
-        let builder = |_| {
-            let till = shop.till.clone();
-            Catga::builder().service(|_| Payments(till)).export(export(&shop.calls))
-        };
-        let cluster = catga_tests::TestCluster::on_raft(&host, 2, 3);
-        let _nodes = cluster.start_all(builder).await;
-        shop.restart(ORDERS).await;
-        assert_eq!(shop.flow(2 * MINUTE).await, Ok(1));
-        assert_eq!(shop.till.rings.load(Ordering::Relaxed), 1);
-    });
+    for (seed, is_on_server) in [(1, false), (2, false), (1, true), (2, true)] {
+        run(seed, async |host| {
+            let mut shop = Shop::new(&host, function!(|saga| saga.send(Ring(45)).await));
+            let builder = |_| {
+                let till = shop.till.clone();
+                Catga::builder().service(|_| Payments(till)).export(export(&shop.calls))
+            };
+            let cluster = if is_on_server {
+                TestCluster::on_server(&host, seed + 10, 3)
+            } else {
+                TestCluster::on_raft(&host, seed + 10, 3)
+            };
+            let _nodes = cluster.start_all(builder).await;
+            shop.restart(ORDERS).await;
+            assert_eq!(shop.flow(2 * MINUTE).await, Ok(1));
+            assert_eq!(shop.till.rings.load(Ordering::Relaxed), 1);
+        });
+    }
 }
 
 #[test]

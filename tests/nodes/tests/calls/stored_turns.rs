@@ -1,5 +1,6 @@
 //! Opens `tests/golden/job-turns`: the data directories of a callee of two nodes, with the notes of three jobs whose
-//! handler takes no `Tx`. The first node has made all attempts.
+//! handler takes no `Tx`. An earlier build wrote such a note whenever a node began or ended an attempt. The first node
+//! has made all attempts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use std::sync::Arc;
 
 use catga::DataDir;
 use catga::applications::transport::{CallRequest, CallTransport};
-use catga_host::{Files, Host, Open, timeout};
+use catga_host::{Files, Host, Open};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::SimDisk;
 use catga_tests::TestCluster;
@@ -56,22 +57,6 @@ impl Callee {
     }
 }
 
-async fn write(host: &Arc<VirtualHost>, dir: &Path) {
-    let cluster = TestCluster::on_raft(host, host.seed(), 2);
-    let callee = Callee::start(host, &cluster).await;
-    for (job, deadline) in [(ENDED, MINUTE), (FAILED_LATE, SECOND), (TAKEN, MINUTE)] {
-        callee.attempt(0, job, Ring(2), deadline).await;
-    }
-    timeout(&**host, SECOND, callee.attempt(0, TAKEN, Ring(2), MINUTE)).await.expect_err("it runs");
-    for disk in [0, 1].map(|node| cluster.host(node).disk()) {
-        for path in disk.paths() {
-            let to = dir.join(path.strip_prefix("/").expect("absolute"));
-            fs::create_dir_all(to.parent().expect("a parent")).expect("created");
-            fs::write(to, disk.contents(path).expect("a file")).expect("written");
-        }
-    }
-}
-
 async fn load(disk: &SimDisk, from: PathBuf, to: PathBuf) {
     let mut paths = vec![(from, to)];
     while let Some((from, to)) = paths.pop() {
@@ -85,12 +70,8 @@ async fn load(disk: &SimDisk, from: PathBuf, to: PathBuf) {
     }
 }
 
-/// `GOLDEN_JOB_TURNS=DIR` writes such a directory.
 #[test]
-fn the_last_stored_note_of_a_job_decides_whether_another_node_runs_it() {
-    if let Some(dir) = std::env::var_os("GOLDEN_JOB_TURNS") {
-        run(1, async |host| write(&host, dir.as_ref()).await);
-    }
+fn the_stored_notes_of_an_earlier_build_hold_no_job_up() {
     run(2, async |host| {
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/job-turns");
         let cluster = TestCluster::on_raft(&host, host.seed(), 2);
@@ -100,12 +81,10 @@ fn the_last_stored_note_of_a_job_decides_whether_another_node_runs_it() {
         }
         let callee = Callee::start(&host, &cluster).await;
         // A reply is the number of runs on its node.
-        assert_eq!(callee.attempt(1, ENDED, Ring(0), MINUTE).await, "1");
-        for (job, code) in [(FAILED_LATE, "log-unavailable"), (TAKEN, "not-repeated")] {
-            let problem = callee.attempt(1, job, Ring(0), MINUTE).await;
-            assert!(problem.contains(code), "{code}: {problem}");
+        for (job, runs) in [(ENDED, "1"), (FAILED_LATE, "2"), (TAKEN, "3")] {
+            assert_eq!(callee.attempt(1, job, Ring(0), MINUTE).await, runs);
+            // The other node has the recorded answer, and does not run the job.
+            assert_eq!(callee.attempt(0, job, Ring(0), MINUTE).await, runs);
         }
-        assert_eq!(callee.attempt(1, FAILED_LATE, Ring(0), MINUTE).await, "2");
-        assert_eq!(callee.attempt(0, TAKEN, Ring(0), MINUTE).await, "1");
     });
 }

@@ -3,6 +3,7 @@
 mod ids;
 mod password_routes;
 mod passwords;
+mod recipe;
 mod releases;
 
 use std::sync::Arc;

@@ -12,7 +12,14 @@ enum Denied {
     #[error("a refund needs the grant")]
     #[rejection(code = "refund.denied", kind = Forbidden)]
     Refund,
+    #[error("nobody is logged in")]
+    #[rejection(kind = Unauthenticated)]
+    Stranger,
 }
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "withdraw", error = Denied)]
+struct Withdraw {}
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "refund", error = Denied)]
@@ -56,6 +63,10 @@ impl Shop {
 
     async fn credit(&self, _cmd: Credit, _tx: &mut Tx) -> Answer<(), Denied> {
         Err(Denied::Refund.into())
+    }
+
+    async fn withdraw(&self, _cmd: Withdraw, _tx: &mut Tx) -> Answer<(), Denied> {
+        Err(Denied::Stranger.into())
     }
 
     async fn recall(&self, _cmd: Recall, saga: &Saga) -> Answer<(), Denied> {
@@ -124,6 +135,16 @@ fn a_forbidden_send_is_a_finding() {
             assert!(app.finds("send-forbidden"), "{number}");
         });
     }
+}
+
+#[test]
+fn an_unauthenticated_send_is_a_finding() {
+    run(1, async |host| {
+        let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
+        app.transact(|tx| _ = tx.send(Withdraw {})).await.expect("sent");
+        app.pass(SECOND).await;
+        assert!(app.finds("send-forbidden"));
+    });
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod golden;
 mod lag;
 mod other_service;
 mod outage;
+mod pages;
 mod slow_database;
 mod standing_down;
 

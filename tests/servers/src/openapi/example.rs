@@ -2,10 +2,11 @@ use std::fs::File;
 use std::process::Command;
 
 use anyhow::Result;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::Port;
-use crate::http::get;
+use crate::http::{get, post_json};
 use crate::process::Process;
 
 /// A process of an example that serves HTTP, in a directory of its own. It stops on drop.
@@ -40,5 +41,13 @@ impl Example {
     /// Its port of 127.0.0.1.
     pub fn port(&self) -> u16 {
         self.port.number()
+    }
+
+    /// Sends `body`, and returns the reply.
+    ///
+    /// # Errors
+    /// With a response that is no success.
+    pub fn post(&self, path: &str, authorization: Option<&str>, body: &Value) -> Result<Value> {
+        Ok(serde_json::from_str(&post_json(self.port(), path, authorization, &body.to_string())?)?)
     }
 }

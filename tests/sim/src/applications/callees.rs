@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga_host::Host;
 
-use super::attempts::{Attempt, check_compensation};
+use super::attempts::Attempt;
 use super::clients::deposit_id;
 use super::contracts::{
     Charge, Credit, Deposit, EUROS, Filed, Insure, Moved, Paid, Payment, Purchase, Refund, Refused,
@@ -105,7 +105,7 @@ impl Inventory {
     }
 
     async fn insure(&self, cmd: Insure) -> Answer<u64, Refused> {
-        let attempt = Attempt::begin(&self.0, cmd.id, &self.1);
+        let _attempt = Attempt::begin(&self.0, cmd.id, &self.1);
         self.0.notes.lock().insured.insert(cmd.id);
         self.0.host.sleep(Duration::from_millis(self.0.pick(&[0, 0, 500, 3_000, 12_000]))).await;
         // Most attempts for a `Cover` fail.
@@ -116,12 +116,10 @@ impl Inventory {
         } else {
             Ok(cmd.id)
         };
-        attempt.end(!matches!(answer, Err(Refused::Busy)));
         Ok(answer?)
     }
 
     async fn uninsure(&self, cmd: Uninsure, tx: &mut Tx) -> Answer<u64, Refused> {
-        check_compensation(&self.0, cmd.id);
         Ok(self.book(Entry::Uninsured, cmd.id, tx))
     }
 

@@ -98,7 +98,7 @@ fn same_seed_gives_the_same_run_of_applications() {
 }
 
 #[test]
-fn attempts_of_a_step_do_not_overlap_on_a_callee_whose_nodes_freeze_and_restart() {
+fn steps_end_on_a_callee_whose_nodes_freeze_and_restart() {
     exercise(Nodes::Applications, (12..).step_by(12).take(by_tier(1, 6)), 3_000);
 }
 

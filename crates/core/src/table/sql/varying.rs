@@ -121,7 +121,7 @@ fn uses_clock(name: &str, rest: &[&str]) -> bool {
 }
 
 /// The words, quoted texts and signs of `sql`.
-fn tokens(sql: &str) -> Vec<&str> {
+pub(super) fn tokens(sql: &str) -> Vec<&str> {
     let (bytes, mut at, mut tokens) = (sql.as_bytes(), 0, Vec::new());
     let is_letter = |it: &&u8| it.is_ascii_alphanumeric() || **it == b'_' || !it.is_ascii();
     while at < bytes.len() {

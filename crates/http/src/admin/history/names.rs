@@ -45,7 +45,7 @@ pub(in crate::admin) async fn stream_named(node: &Node, name: &str) -> Result<St
 /// The tag whose value has the text after its key. If no event has that one, the tag that events show as `text`.
 pub(super) async fn tag(node: &Node, text: &str) -> Result<Tag, Rejection> {
     if !text.contains('/')
-        && !has_any(node.events().all_tenants().tag(Tag::from_stored(text))).await?
+        && !has_any(node.events().all_tenants().operators_tag(Tag::from_stored(text))).await?
     {
         return Err(Rejection::invalid("tag", "needs a name and a value, such as `sku/tea`"));
     }
@@ -53,7 +53,8 @@ pub(super) async fn tag(node: &Node, text: &str) -> Result<Tag, Rejection> {
     let own = Tag::new(key, value);
     let Some(shown) = StreamName::readings(key, value).into_iter().nth(1) else { return Ok(own) };
     let shown = Tag::from_stored(shown.as_str());
-    let is_used = async |tag: &Tag| has_any(node.events().all_tenants().tag(tag.clone())).await;
+    let is_used =
+        async |tag: &Tag| has_any(node.events().all_tenants().operators_tag(tag.clone())).await;
     Ok(if !is_used(&own).await? && is_used(&shown).await? { shown } else { own })
 }
 

@@ -1,8 +1,10 @@
 use std::sync::Arc;
 
+use axum::http::HeaderMap;
 use serde_json::{Map, Value};
 
 use super::{Access, AccessError, AdmittedClient};
+use crate::auth::callers::{Proof, scheme_and_token};
 use crate::request::message::draft::Draft;
 use crate::request::message::json_with_params::is_same;
 
@@ -11,6 +13,7 @@ use crate::request::message::json_with_params::is_same;
 pub(crate) struct CallerFields {
     pub(crate) caller: Option<String>,
     pub(crate) tenant: Option<String>,
+    pub(crate) token: Option<String>,
 }
 
 /// The name of a server-filled field, and its value for one caller.
@@ -18,9 +21,41 @@ pub(crate) type FilledField<'a> = (&'a str, Arc<str>);
 
 impl CallerFields {
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.caller.iter().chain(&self.tenant).map(String::as_str)
+        self.caller.iter().chain(&self.tenant).chain(&self.token).map(String::as_str)
     }
 
+    /// The fields that must be `None`, since the client is no caller. Only an open route admits such a client.
+    pub(crate) fn empty_for(&self, admitted: &AdmittedClient) -> Vec<&str> {
+        match admitted {
+            AdmittedClient::Caller(..) => Vec::new(),
+            AdmittedClient::Anonymous | AdmittedClient::Operator => self.names().collect(),
+        }
+    }
+
+    /// The field of `token_is` and its value; none for a client that is no caller. It is not among the
+    /// [`values`](Self::values), since errors quote those.
+    ///
+    /// # Errors
+    /// When the caller was not authenticated by the token in `Authorization`.
+    pub(crate) fn token<'a>(
+        &'a self,
+        admitted: &AdmittedClient,
+        headers: &'a HeaderMap,
+    ) -> Result<Option<(&'a str, &'a str)>, AccessError> {
+        let (Some(name), AdmittedClient::Caller(_, proof)) = (&self.token, admitted) else {
+            return Ok(None);
+        };
+        match (proof, scheme_and_token(headers)) {
+            (Proof::Token, Some((_, token))) => Ok(Some((name, token))),
+            _ => Err(AccessError::Denied(
+                "this route needs a caller who is authenticated by a token in `Authorization`"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// The fields of the id and the tenant with their values; none for a client that is no caller.
+    ///
     /// # Errors
     /// When the fields would not identify this caller. Startup checks cannot always know which callers have a tenant.
     pub(crate) fn values(
@@ -30,9 +65,9 @@ impl CallerFields {
     ) -> Result<Vec<FilledField<'_>>, AccessError> {
         let denied = |why: &str| Err(AccessError::Denied(why.to_owned()));
         let caller = match admitted {
-            _ if self.names().next().is_none() => return Ok(Vec::new()),
-            AdmittedClient::Caller(caller) => caller,
-            _ => return denied("this route needs a caller"),
+            _ if self.caller.is_none() && self.tenant.is_none() => return Ok(Vec::new()),
+            AdmittedClient::Caller(caller, _) => caller,
+            AdmittedClient::Anonymous | AdmittedClient::Operator => return Ok(Vec::new()),
         };
         let id = self.caller.as_deref().map(|name| (name, Arc::clone(&caller.id)));
         let tenant = match (&self.tenant, &caller.tenant) {

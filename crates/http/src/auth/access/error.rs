@@ -19,10 +19,12 @@ pub(crate) enum AccessError {
     InsufficientScope(String, Vec<String>),
     /// A rate limit is exceeded. The duration is the time until a retry can succeed.
     RateLimited(String, Duration),
-    /// The server or the client has too many open streams.
-    TooManyStreams(String),
+    /// The server has too many requests or open streams, or the client has too many streams.
+    Overloaded(String),
     /// The credential cannot be checked now.
     Unavailable(String),
+    /// As `Unavailable`, with a fault that only the log may show.
+    AuthenticatorFailed(String, Fault),
     /// The authenticator of the program has panicked.
     Panicked(String),
 }
@@ -50,12 +52,22 @@ impl AccessError {
                 let status = StatusCode::TOO_MANY_REQUESTS;
                 Problem::new(status, "rate-limited", &why, trace).retryable().retry_after(wait)
             }
-            Self::TooManyStreams(why) => {
+            Self::Overloaded(why) => {
                 Problem::fault(&Fault::new(FaultCode::Overloaded, why), false, trace)
             }
             Self::Unavailable(why) => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;
                 Problem::new(status, "authentication-unavailable", &why, trace).retryable()
+            }
+            Self::AuthenticatorFailed(why, fault) => {
+                let trace_id = format!("{trace:032x}");
+                // An overload or an outage fails all requests, and `/health` reports it.
+                if fault.is_retryable() {
+                    tracing::debug!(trace_id, %fault, "an authenticator failed");
+                } else {
+                    tracing::error!(trace_id, %fault, "an authenticator failed");
+                }
+                Self::Unavailable(why).problem(trace)
             }
             Self::Panicked(panic) => {
                 let why = format!("an authenticator panicked: {panic}");

@@ -2,14 +2,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use axum::http::HeaderMap;
+use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::response::Response;
 use catga_core::Fault;
 use catga_runtime::APPLICATION_PREFIX;
 
-use super::{Access, AccessError, cross_site};
-use crate::auth::callers::{Throttle, bearer};
+use super::{Access, AccessError, Policy, cross_site};
+use crate::auth::callers::{Proof, Throttle, bearer};
+use crate::auth::challenge;
 use crate::auth::layer_recheck::Admission;
 use crate::auth::rates::Limit;
+use crate::auth::slots::Slot;
 use crate::request::call_headers::CallHeaders;
 use crate::response::problem::FAULT_TEXTS;
 use crate::{Principal, Problem, Rate};
@@ -41,20 +46,32 @@ pub(crate) enum Audience {
     Operators,
 }
 
+impl Audience {
+    /// True if the total rate and the limit of concurrent requests apply. The other audiences are those of built-in
+    /// pages and of operators.
+    pub(crate) fn has_total_limits(self) -> bool {
+        matches!(self, Self::Anyone | Self::Callers)
+    }
+}
+
 /// The sender of an admitted request.
 #[derive(Clone, Debug)]
 pub(crate) enum AdmittedClient {
     Anonymous,
     /// The client sent the admin token.
     Operator,
-    Caller(Principal),
+    Caller(Principal, Proof),
 }
 
 impl AdmittedClient {
+    pub(crate) fn caller(&self) -> Option<&Principal> {
+        if let Self::Caller(caller, _) = self { Some(caller) } else { None }
+    }
+
     /// Makes the client the sender of a call.
     pub(crate) fn write_to(&self, call: &mut CallHeaders, access: &Access) {
         match self {
-            Self::Caller(caller) => caller.write_to(call.context_mut()),
+            Self::Caller(caller, _) => caller.write_to(call.context_mut()),
             Self::Anonymous if access.callers.is_some() => call.set_anonymous(),
             Self::Anonymous | Self::Operator => {}
         }
@@ -70,6 +87,10 @@ pub(crate) struct Guard {
     /// A caller needs all of these grants.
     pub(crate) grants: Vec<String>,
     limits: Vec<Limit>,
+    /// True if the total rate and the limit of concurrent requests apply.
+    has_total_limits: bool,
+    /// True if every request is anonymous, whatever credential it has.
+    ignores_credentials: bool,
 }
 
 impl Guard {
@@ -77,20 +98,37 @@ impl Guard {
         let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
         let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
         let limits = access.rates.all.into_iter().filter(|_| audience != Audience::Operators);
-        Self { access: Arc::clone(access), audience, subject, grants, limits: limits.collect() }
+        Self {
+            access: Arc::clone(access),
+            audience,
+            subject,
+            grants,
+            limits: limits.collect(),
+            has_total_limits: audience.has_total_limits(),
+            ignores_credentials: false,
+        }
     }
 
-    /// Admits applications. They have no rate limit, since each carries the requests of all its users.
+    /// Admits applications. They have no rate limit, since each carries the requests of all its users. The total
+    /// limits leave them out too: a refused step or compensation would hold up work that has been accepted.
     pub(crate) fn of_applications(access: &Arc<Access>) -> Self {
         let (subject, grants) = ("an export".to_owned(), vec![APPLICATION_GRANT.to_owned()]);
-        Self { subject, grants, limits: Vec::new(), ..Self::new(access, Audience::Callers) }
+        Self {
+            subject,
+            grants,
+            limits: Vec::new(),
+            has_total_limits: false,
+            ..Self::new(access, Audience::Callers)
+        }
     }
 
-    /// Requires `grants` for the message `name`.
-    pub(crate) fn needing(mut self, name: &str, grants: &[String]) -> Self {
-        self.subject = format!("`{name}`");
-        self.grants.extend_from_slice(grants);
-        self
+    /// Admits the clients that `policy` allows for the message `name`. It lacks the rate of the route.
+    pub(crate) fn of_route(access: &Arc<Access>, name: &str, policy: &Policy) -> Self {
+        let mut guard = Self::new(access, policy.audience());
+        guard.subject = format!("`{name}`");
+        guard.grants.extend_from_slice(&policy.grants);
+        guard.ignores_credentials = policy.is_anonymous;
+        guard
     }
 
     /// Adds a rate limit for this route, on top of the server-wide limit.
@@ -113,10 +151,28 @@ impl Guard {
         })
     }
 
+    /// Makes a problem with the status 401 name the schemes that this route takes. By itself it names `Bearer`.
+    pub(crate) fn name_schemes(&self, response: &mut Response) {
+        let Access { callers: Some(callers), admin_token, operator_grant, .. } = &*self.access
+        else {
+            return;
+        };
+        if response.status() != StatusCode::UNAUTHORIZED
+            || response.extensions().get::<Problem>().is_none()
+            || (self.is_for_operators() && operator_grant.is_none())
+        {
+            return;
+        }
+        let is_for_users = matches!(self.audience, Audience::Anyone | Audience::Callers);
+        let takes_bearer = callers.may_take_bearer() || (admin_token.is_some() && !is_for_users);
+        challenge::name_schemes(response.headers_mut(), takes_bearer, callers.own_schemes());
+    }
+
     /// True if it admits every request as anonymous.
     pub(crate) fn is_idle(&self) -> bool {
         self.needs_no_credential()
             && self.limits.is_empty()
+            && self.access.rates.total.is_none()
             && self.access.checked_principal.is_none()
     }
 
@@ -136,6 +192,10 @@ impl Guard {
 
     /// Authenticates a request, and counts a wrong credential.
     pub(super) async fn identify(&self, request: &Parts) -> Result<AdmittedClient, AccessError> {
+        if self.ignores_credentials {
+            // A forged request gains nothing here, since the user's cookie is not read.
+            return Ok(AdmittedClient::Anonymous);
+        }
         let Access { callers, rates, .. } = &*self.access;
         let was_checked = AtomicBool::new(false);
         let throttle = || {
@@ -146,12 +206,15 @@ impl Guard {
             (Some(_), Err(AccessError::Unauthenticated(_))) => {
                 rates.count_failure(request, was_checked.load(Ordering::Relaxed))?;
             }
-            (Some(callers), Ok(AdmittedClient::Caller(_))) => cross_site::check(request, callers)?,
+            (Some(callers), Ok(AdmittedClient::Caller(..))) => cross_site::check(request, callers)?,
             _ => {}
         }
         sender.map_err(|error| match error {
             AccessError::Unauthenticated(why) if bearer(&request.headers).is_some() => {
                 AccessError::InvalidToken(why)
+            }
+            AccessError::AuthenticatorFailed(why, fault) => {
+                AccessError::AuthenticatorFailed(why, self.access.fault_texts.logged(&fault))
             }
             other => other,
         })
@@ -165,12 +228,46 @@ impl Guard {
     ) -> Result<AdmittedClient, AccessError> {
         let rates = &self.access.rates;
         self.authorize(&admitted, request)?;
-        match &admitted {
-            AdmittedClient::Caller(caller) => rates.count(&self.limits, Some(caller), request)?,
-            AdmittedClient::Anonymous => rates.count(&self.limits, None, request)?,
-            AdmittedClient::Operator => {}
+        let caller = admitted.caller();
+        if rates.total.is_some() && self.counts_in_total(caller, &request.headers) {
+            rates.count_with_total(&self.limits, caller, request)?;
+        } else if !matches!(admitted, AdmittedClient::Operator) {
+            rates.count(&self.limits, caller, request)?;
         }
         Ok(admitted)
+    }
+
+    /// Takes a slot for an admitted request. Returns None if the request needs none.
+    ///
+    /// A refused request no longer counts against the rates of its caller, who is told to retry.
+    pub(crate) fn take_slot(
+        &self,
+        caller: Option<&Principal>,
+        request: &Parts,
+    ) -> Result<Option<Slot>, AccessError> {
+        match &self.access.slots {
+            Some(slots) if self.counts_in_total(caller, &request.headers) => {
+                let slot = slots.take();
+                if slot.is_err() {
+                    self.access.rates.give_back(&self.limits, caller, request);
+                }
+                slot.map(Some)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    /// False for an operator, also at a route that takes the admin token for no credential.
+    fn counts_in_total(&self, caller: Option<&Principal>, headers: &HeaderMap) -> bool {
+        let Access { admin_token, operator_grant, .. } = &*self.access;
+        let is_operator = match caller {
+            Some(caller) => {
+                operator_grant.as_ref().is_some_and(|grant| caller.grants.contains(grant))
+            }
+            None if self.ignores_credentials => false,
+            None => admin_token.as_ref().is_some_and(|token| token.verify(headers).is_ok()),
+        };
+        self.has_total_limits && !is_operator
     }
 
     /// Completes once the credential in `request` no longer authenticates `caller` with all its grants.
@@ -210,7 +307,7 @@ impl Guard {
     }
 
     async fn identify_as(&self, caller: &Principal, request: &Parts) -> Option<Principal> {
-        let now = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
+        let (now, _) = self.access.callers.as_ref()?.identify(request, &|| Ok(())).await.ok()??;
         let has_grants = caller.grants.iter().all(|grant| now.grants.contains(grant));
         (now.id == caller.id && now.tenant == caller.tenant && has_grants).then_some(now)
     }
@@ -235,9 +332,11 @@ impl Guard {
             self.check_is_user(principal.and_then(|it| it.read(&request.headers)).as_deref())?;
             return Ok(AdmittedClient::Anonymous);
         };
-        let caller = callers.identify(request, throttle).await?;
-        self.check_is_user(caller.as_ref().map(|it| &*it.id))?;
-        Ok(caller.map_or(AdmittedClient::Anonymous, AdmittedClient::Caller))
+        let Some((caller, proof)) = callers.identify(request, throttle).await? else {
+            return Ok(AdmittedClient::Anonymous);
+        };
+        self.check_is_user(Some(&caller.id))?;
+        Ok(AdmittedClient::Caller(caller, proof))
     }
 
     /// Handlers and layers could not tell a user with such an id from an application, and the two would share keys.
@@ -271,18 +370,18 @@ impl Guard {
                 let advice = advice.as_deref().unwrap_or("send the admin token");
                 Err(AccessError::Unauthenticated(format!("{subject} needs a caller: {advice}")))
             }
-            AdmittedClient::Caller(_)
+            AdmittedClient::Caller(..)
                 if self.audience == Audience::Operators && self.access.operator_grant.is_none() =>
             {
                 Err(AccessError::Denied(format!("{subject} needs the admin token")))
             }
-            AdmittedClient::Caller(caller) if self.audience == Audience::Monitors => {
+            AdmittedClient::Caller(caller, _) if self.audience == Audience::Monitors => {
                 let mut grants =
                     self.access.operator_grant.as_deref().into_iter().chain([METRICS_GRANT]);
                 let denied = || lacks(METRICS_GRANT, &[METRICS_GRANT.to_owned()]);
                 grants.any(|grant| caller.grants.contains(grant)).then_some(()).ok_or_else(denied)
             }
-            AdmittedClient::Caller(caller) => {
+            AdmittedClient::Caller(caller, _) => {
                 match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {
                     Some(grant) => Err(lacks(grant, &self.grants)),
                     None => Ok(()),

@@ -15,6 +15,7 @@ use hyper::body::Frame;
 use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
 use super::{AccessError, AdmittedClient, Guard};
 use crate::auth::exposures::Exposure;
+use crate::auth::slots;
 use crate::base::middleware::{Next, from_fn_with_state};
 use crate::base::trace::{RequestTrace, new_trace, trace_in};
 use crate::response::reply::keep_private;
@@ -27,8 +28,32 @@ pub(crate) fn guarded(router: Router, guard: Guard) -> Router {
     router.layer(from_fn_with_state(Arc::new(guard), admit))
 }
 
+/// Lets all routes and fallbacks of `router` run only in a slot. Apply it before [`guarded`], which finds the caller.
+pub(crate) fn within_slots(router: Router, guard: Guard) -> Router {
+    if guard.access.slots.is_none() {
+        return router;
+    }
+    router.layer(from_fn_with_state(Arc::new(guard), take_slot))
+}
+
+async fn take_slot(guard: Arc<Guard>, request: Request, next: Next) -> Response {
+    let (parts, body) = request.into_parts();
+    let caller = parts.extensions.get::<AuthenticatedCaller>();
+    match guard.take_slot(caller.map(|caller| &caller.principal), &parts) {
+        Ok(Some(slot)) => slots::run_in(slot, Request::from_parts(parts, body), next).await,
+        Ok(None) => next.run(Request::from_parts(parts, body)).await,
+        Err(error) => error.problem(trace_id(&parts, &guard)).into_response(),
+    }
+}
+
 /// The middleware that puts a route behind `guard`.
 pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Response {
+    let mut response = run_admitted(&guard, request, next).await;
+    guard.name_schemes(&mut response);
+    response
+}
+
+async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     let sender = match guard.identify(&parts).await {
         // The login page must load with an expired session cookie. An outage is still an error: a caller must not be
@@ -42,12 +67,12 @@ pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Re
             Ok(AdmittedClient::Anonymous)
         }
         Err(error @ AccessError::RateLimited(..)) if guard.admits_anyone() => {
-            return run_throttled(&guard, (parts, body), next, error).await;
+            return run_throttled(guard, (parts, body), next, error).await;
         }
         sender => sender,
     };
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
-        Ok(AdmittedClient::Caller(principal)) => principal,
+        Ok(AdmittedClient::Caller(principal, _)) => principal,
         Ok(admitted) => {
             let mut response = next.run(Request::from_parts(parts, body)).await;
             if matches!(admitted, AdmittedClient::Operator) {
@@ -55,7 +80,7 @@ pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Re
             }
             return response;
         }
-        Err(error) => return error.problem(trace_id(&parts, &guard)).into_response(),
+        Err(error) => return error.problem(trace_id(&parts, guard)).into_response(),
     };
     let mut headers = headers_of_caller(&principal, &parts);
     if let Some((tracer, trace)) = guard.access.tracer.as_ref().zip(headers.context().trace)
@@ -63,11 +88,11 @@ pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Re
     {
         headers.set_trace(tracer.admit(trace));
     }
-    let call = match watch_client_key(&parts, &guard) {
+    let call = match watch_client_key(&parts, guard) {
         Some(watch) => CurrentCall::watching_keys(headers.context(), watch),
         None => CurrentCall::of(headers.context()),
     };
-    parts.extensions.insert(AuthenticatedCaller { principal, guard });
+    parts.extensions.insert(AuthenticatedCaller { principal, guard: Arc::clone(guard) });
     let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
     keep_private(&mut response);
     if response.body().size_hint().exact().is_some() {

@@ -1,5 +1,6 @@
 use super::{Audience, CallerFields};
 use crate::Rate;
+use crate::auth::principal::PrincipalReader;
 
 /// The suffix of errors about options that need callers. The advice is appended once, to the last such error.
 pub(crate) const NEEDS_CALLERS: &str = "needs callers";
@@ -8,6 +9,8 @@ pub(crate) const NEEDS_CALLERS: &str = "needs callers";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Policy {
     pub(crate) is_open: bool,
+    /// True if the route ignores all credentials. Such a route is open too.
+    pub(crate) is_anonymous: bool,
     pub(crate) for_operators: bool,
     pub(crate) grants: Vec<String>,
     pub(crate) fields: CallerFields,
@@ -17,6 +20,23 @@ pub(crate) struct Policy {
 }
 
 impl Policy {
+    /// True if the route serves guests and callers, and its message tells them apart.
+    pub(crate) fn has_optional_caller(&self) -> bool {
+        self.is_open && self.fields.names().next().is_some()
+    }
+
+    /// The option that has opened the route.
+    pub(crate) fn opening_option(&self) -> &'static str {
+        if self.is_anonymous { "anonymous" } else { "open" }
+    }
+
+    /// The server's `reader` of principals, as this route uses it. An anonymous route keeps a reader that finds nobody,
+    /// so that its requests have the idempotency keys of guests.
+    pub(crate) fn principal(&self, reader: Option<&PrincipalReader>) -> Option<PrincipalReader> {
+        let reader = reader?;
+        Some(if self.is_anonymous { PrincipalReader::new(|_| None) } else { reader.clone() })
+    }
+
     pub(crate) fn audience(&self) -> Audience {
         match (self.for_operators, self.is_open) {
             (true, _) => Audience::Operators,

@@ -16,8 +16,8 @@ use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
 
 use self::file::KeyTable;
 use super::{
-    Authentication, CredentialOptions, Found, Principal, STALE_KEYS_MAX, Tenants, Throttle,
-    Verifier, bearer,
+    Authentication, CredentialOptions, CredentialPlace, Found, Principal, STALE_KEYS_MAX, Tenants,
+    Throttle, Verifier, bearer,
 };
 use crate::auth::access::AccessError;
 use crate::base::watched_files::WatchedFiles;
@@ -182,6 +182,10 @@ impl Verifier for KeyVerifier {
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
         ("apiKeys", SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::new(HEADER))))
+    }
+
+    fn place(&self) -> CredentialPlace {
+        CredentialPlace::AuthorizationOrApiKey
     }
 
     fn tenants(&self) -> Tenants {

@@ -1,17 +1,20 @@
 use std::sync::Arc;
 
 use catga_host::Host;
+use catga_runtime::Node;
 
-use super::authenticator::ProgramVerifier;
-use super::{Authenticator, CredentialOptions, Verifier};
+use super::authenticator::{AuthenticatorFnOnce, ClonedForEachRequest, ProgramVerifier};
+use super::scheme_token::{CheckToken, SchemeVerifier};
+use super::{AuthenticationError, Authenticator, CredentialOptions, Principal, Verifier};
 
 /// Starts a verifier, or returns why its options are invalid.
-type Start = Box<dyn FnOnce(&Arc<dyn Host>) -> Result<Box<dyn Verifier>, String> + Send>;
+type Start = Box<dyn FnOnce(&Node) -> Result<Box<dyn Verifier>, String> + Send>;
 
 /// One kind of credential, for [`Routes::callers`](crate::Routes::callers): API keys, tokens, certificates, or an
 /// [`Authenticator`].
 ///
-/// Programs need the type only to give a prefix to an authenticator:
+/// [`token`](Self::token) and [`from_fn`](Self::from_fn) make one of a closure. It also gives a prefix to an
+/// authenticator:
 ///
 /// ```
 /// # use catga_http::{Authentication, Authenticator, Routes};
@@ -31,8 +34,81 @@ impl Authentication {
     pub(super) fn new<V: Verifier>(
         start: impl FnOnce(&Arc<dyn Host>) -> Result<V, String> + Send + 'static,
     ) -> Self {
-        let start: Start = Box::new(move |host| Ok(Box::new(start(host)?)));
+        Self::with_node(move |node| start(node.host()))
+    }
+
+    /// The verifier may keep the node. Only the routers own a verifier, and they have the node anyway.
+    fn with_node<V: Verifier>(
+        start: impl FnOnce(&Node) -> Result<V, String> + Send + 'static,
+    ) -> Self {
+        let start: Start = Box::new(move |node| Ok(Box::new(start(node)?)));
         Self { start, prefix: String::new(), options: None }
+    }
+
+    /// Authenticates callers by `Authorization: SCHEME token`, with a `scheme` such as `"Bearer"` or `"Token"` in any
+    /// case. `check` gets the node that serves the routes and a token, and returns the caller of that token. A request
+    /// without `Authorization` is a guest.
+    ///
+    /// `check` is cloned for each request, as in [`from_fn`](Self::from_fn), and must answer within 10 s.
+    /// [`AuthenticationError`] says which response `?` gives. OpenAPI and `WWW-Authenticate` name the scheme.
+    ///
+    /// It decides about each token of its scheme. So with `"Bearer"`, add `Tokens` and API keys before it.
+    ///
+    /// ```
+    /// use catga::http::{Authentication, AuthenticationError, Principal, Routes};
+    /// # use catga::prelude::*;
+    /// # #[derive(Query, Serialize, Deserialize)]
+    /// # #[query(name = "session.find", reply = Option<String>)]
+    /// # struct FindSession { token: String }
+    ///
+    /// async fn by_session(node: Node, token: String) -> Result<Principal, AuthenticationError> {
+    ///     match node.ask(FindSession { token }).await? {
+    ///         Some(user) => Ok(Principal::new(user)),
+    ///         None => Err(AuthenticationError::invalid("the session has ended: log in again")),
+    ///     }
+    /// }
+    ///
+    /// let routes = Routes::new("Blog").callers(Authentication::token("Token", by_session));
+    /// ```
+    pub fn token<F, R>(scheme: &'static str, check: F) -> Self
+    where
+        F: FnOnce(Node, String) -> R + Clone + Send + Sync + 'static,
+        R: Future<Output = Result<Principal, AuthenticationError>> + Send + 'static,
+    {
+        let check: CheckToken = Box::new(move |node, token| Box::pin(check.clone()(node, token)));
+        Self::with_node(move |node| SchemeVerifier::start(node, scheme, check))
+    }
+
+    /// Makes an [`Authenticator`] of an async function or closure that also gets the node that serves the routes.
+    ///
+    /// Each request gets a clone of the closure. So put state that is large or changes into an `Arc`.
+    ///
+    /// ```
+    /// use catga::axum::http::request::Parts;
+    /// use catga::http::{Authentication, AuthenticationError, Principal, Routes};
+    /// # use catga::prelude::*;
+    /// # #[derive(Query, Serialize, Deserialize)]
+    /// # #[query(name = "session.find", reply = Option<String>)]
+    /// # struct FindSession { session: Vec<u8> }
+    ///
+    /// # fn routes() -> Routes {
+    /// Routes::new("Blog").callers(Authentication::from_fn(async move |node: Node, request: &Parts| {
+    ///     let Some(session) = request.headers.get("x-session") else { return Ok(None) };
+    ///     match node.ask(FindSession { session: session.as_bytes().to_vec() }).await? {
+    ///         Some(user) => Ok(Some(Principal::new(user))),
+    ///         None => Err(AuthenticationError::invalid("the session has ended: log in again")),
+    ///     }
+    /// }))
+    /// # }
+    /// ```
+    pub fn from_fn<F>(authenticate: F) -> Self
+    where
+        F: for<'a> AuthenticatorFnOnce<'a> + Clone + Send + Sync + 'static,
+    {
+        Self::with_node(move |node| {
+            let authenticator = ClonedForEachRequest { authenticate, node: node.clone() };
+            Ok(ProgramVerifier { authenticator, host: Arc::clone(node.host()) })
+        })
     }
 
     /// Prefixes the ids of these callers, so that they cannot collide with ids from other kinds of credential.

@@ -2,8 +2,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
-use catga_core::{CatchPanic, SideEffects, count_side_effects};
+use catga_core::{
+    CatchPanic, DomainError, Failure, Fault, RejectionKind, SideEffects, count_side_effects,
+};
 use catga_host::{BoxFuture, Host, timeout};
+use catga_runtime::Node;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
 use super::{Found, Principal, Tenants, Throttle, Verifier};
@@ -32,13 +35,16 @@ const AUTHENTICATION_WAIT: Duration = Duration::from_secs(10);
 /// let routes = Routes::new("Shop").callers(by_session);
 /// ```
 ///
+/// To get the node, or for an async closure with state, use [`Authentication::from_fn`](crate::Authentication::from_fn).
+/// For a token in `Authorization`, [`Authentication::token`](crate::Authentication::token) is shorter.
+///
 /// # Contract
 /// 1. It returns `None` only if the request has no credential of its kind. A wrong credential is an error.
 /// 2. It answers within 10 s, and may be called again for a request whose response is still being streamed.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot authenticate callers",
-    note = "write `async fn(request: &Parts) -> Result<Option<Principal>, AuthenticationError>`, or \
-            implement `Authenticator` for a type that holds state"
+    note = "write `async fn(request: &Parts) -> Result<Option<Principal>, AuthenticationError>`; give a \
+            function or a closure that also takes a `Node` to `Authentication::from_fn`"
 )]
 pub trait Authenticator: Send + Sync + 'static {
     /// The caller of `request`; none if it has no credential of this kind.
@@ -76,32 +82,108 @@ impl<F: for<'a> AuthenticatorFn<'a> + Send + Sync + 'static> Authenticator for F
     }
 }
 
+/// As [`AuthenticatorFn`], with the node. An async closure whose future borrows its state is no `Fn`.
+pub trait AuthenticatorFnOnce<'a>: FnOnce(Node, &'a Parts) -> Self::Future {
+    /// The future that the closure returns.
+    type Future: Future<Output = Result<Option<Principal>, AuthenticationError>> + Send;
+}
+
+impl<'a, F, R> AuthenticatorFnOnce<'a> for F
+where
+    F: FnOnce(Node, &'a Parts) -> R,
+    R: Future<Output = Result<Option<Principal>, AuthenticationError>> + Send,
+{
+    type Future = R;
+}
+
+/// The function of [`Authentication::from_fn`](crate::Authentication::from_fn), with the node that it gets.
+pub(super) struct ClonedForEachRequest<F> {
+    pub(super) authenticate: F,
+    pub(super) node: Node,
+}
+
+impl<F> Authenticator for ClonedForEachRequest<F>
+where
+    F: for<'a> AuthenticatorFnOnce<'a> + Clone + Send + Sync + 'static,
+{
+    async fn authenticate(
+        &self,
+        request: &Parts,
+    ) -> Result<Option<Principal>, AuthenticationError> {
+        self.authenticate.clone()(self.node.clone(), request).await
+    }
+}
+
 /// Why an [`Authenticator`] did not accept a credential. The text is sent to the client.
+///
+/// `?` converts a fault, or the failure of a call. The client then gets 503, and only the log has the text. The
+/// exception is a rejection of the kind `Unauthenticated`, which gives 401 with its text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct AuthenticationError {
     reason: String,
     is_temporary: bool,
+    /// What only the log may show.
+    cause: Option<Fault>,
 }
 
 impl AuthenticationError {
     /// The credential is wrong: 401.
     pub fn invalid(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), is_temporary: false }
+        Self { reason: reason.into(), is_temporary: false, cause: None }
     }
 
     /// The credential cannot be checked now: 503.
     pub fn unavailable(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), is_temporary: true }
+        Self { reason: reason.into(), is_temporary: true, cause: None }
+    }
+}
+
+impl From<Fault> for AuthenticationError {
+    fn from(fault: Fault) -> Self {
+        let unavailable = Self::unavailable("the credential cannot be checked now; try again");
+        Self { cause: Some(fault), ..unavailable }
+    }
+}
+
+impl<E: DomainError> From<Failure<E>> for AuthenticationError {
+    fn from(failure: Failure<E>) -> Self {
+        match failure {
+            Failure::Domain(error) if error.kind() == RejectionKind::Unauthenticated => {
+                Self::invalid(error.to_string())
+            }
+            Failure::Domain(error) => Fault::internal(error.to_string()).into(),
+            Failure::Fault(fault) => fault.into(),
+        }
     }
 }
 
 impl From<AuthenticationError> for AccessError {
     fn from(error: AuthenticationError) -> Self {
-        match error.is_temporary {
-            true => Self::Unavailable(error.reason),
-            false => Self::Unauthenticated(error.reason),
+        match error.cause {
+            Some(cause) => Self::AuthenticatorFailed(error.reason, cause),
+            None if error.is_temporary => Self::Unavailable(error.reason),
+            None => Self::Unauthenticated(error.reason),
         }
+    }
+}
+
+/// Runs the program's code that finds a caller. It may panic, or take too long.
+pub(super) async fn run_authenticator(
+    host: &dyn Host,
+    caller: impl Future<Output = Result<Option<Principal>, AuthenticationError>>,
+) -> Result<Found, AccessError> {
+    let found = timeout(host, AUTHENTICATION_WAIT, CatchPanic::new(caller));
+    let (found, effects) = SideEffects::of(found).await;
+    // Its calls may be repeated, by its contract.
+    count_side_effects(-effects);
+    match found {
+        Ok(Ok(Ok(principal))) => Ok(principal.map_or(Found::Nothing, Found::Caller)),
+        Ok(Ok(Err(error))) => Err(error.into()),
+        Ok(Err(panic)) => Err(AccessError::Panicked(panic)),
+        Err(_) => Err(AccessError::Unavailable(format!(
+            "the credential was not checked within {AUTHENTICATION_WAIT:?}; try again"
+        ))),
     }
 }
 
@@ -119,19 +201,8 @@ impl<A: Authenticator> Verifier for ProgramVerifier<A> {
     ) -> BoxFuture<'a, Result<Found, AccessError>> {
         Box::pin(async move {
             throttle()?;
-            let found = CatchPanic::new(async { self.authenticator.authenticate(request).await });
-            let (found, effects) =
-                SideEffects::of(timeout(&*self.host, AUTHENTICATION_WAIT, found)).await;
-            // Its calls may be repeated, by its contract.
-            count_side_effects(-effects);
-            match found {
-                Ok(Ok(Ok(principal))) => Ok(principal.map_or(Found::Nothing, Found::Caller)),
-                Ok(Ok(Err(error))) => Err(error.into()),
-                Ok(Err(panic)) => Err(AccessError::Panicked(panic)),
-                Err(_) => Err(AccessError::Unavailable(format!(
-                    "the credential was not checked within {AUTHENTICATION_WAIT:?}; try again"
-                ))),
-            }
+            let caller = async { self.authenticator.authenticate(request).await };
+            run_authenticator(&*self.host, caller).await
         })
     }
 

@@ -66,6 +66,17 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
         Ok(())
     }
 
+    /// Returns the tokens that [`take`](Self::take) has taken.
+    pub(super) fn give_back(&self, limits: &[Limit], key: &K) {
+        let mut table = self.0.lock();
+        for limit in limits {
+            let bucket = table.bucket(limit, key);
+            if let Some(full_at) = table.full_at.get_mut(&bucket) {
+                *full_at = full_at.saturating_sub(limit.rate.interval());
+            }
+        }
+    }
+
     /// Takes a token from the empty bucket of `key`, which then stays empty for longer.
     pub(super) fn overdraw(&self, limit: &Limit, key: &K) {
         let mut table = self.0.lock();

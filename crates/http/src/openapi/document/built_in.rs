@@ -120,7 +120,7 @@ impl BuiltIn {
         let mut security = document.security.required(audience, &[]);
         security.extend(self.role.map(Security::pass));
         let can_fail = self.for_operators || !security.is_empty();
-        let mut responses = if can_fail { document.other_problems() } else { json!({}) };
+        let mut responses = if can_fail { document.built_in_problems() } else { json!({}) };
         let reply = match self.reply {
             Reply::Empty => None,
             Reply::Object => Some(object! { "type": "object" }),

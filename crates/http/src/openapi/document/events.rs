@@ -59,7 +59,7 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
         "summary": format!("Reads the events of one stream of `{category}`"),
         "parameters": parameters,
         "responses": responses,
-        "security": document.security.required(policy.audience(), &policy.grants),
+        "security": document.security.of_route(policy),
     };
     document.add(&Method::GET, path, described);
 }

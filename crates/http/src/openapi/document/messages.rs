@@ -34,7 +34,7 @@ pub(super) fn add(
     }
     parameters.extend(headers(document, operation));
     let responses = responses(document, operation);
-    let security = document.security.required(policy.audience(), &policy.grants);
+    let security = document.security.of_route(policy);
     let mut described = object! {
         "operationId": operation.name,
         "tags": [document.title],

@@ -8,7 +8,18 @@ use super::Document;
 use super::responses::{add_header, response};
 use crate::auth::access::{Audience, Policy};
 use crate::openapi::operation::Rejections;
+use crate::response::{error_style, problem};
 use crate::schema::json::object;
+use crate::schema::type_schema::TypeSchema;
+
+/// What the program has said about the errors of its routes.
+#[derive(Clone, Copy)]
+pub(crate) struct ErrorsDescription<'a> {
+    /// None if errors are problem documents.
+    pub(crate) body: Option<&'a TypeSchema>,
+    /// The status of a message with invalid fields.
+    pub(crate) invalid_status: u16,
+}
 
 /// The codes of the framework that are no [`FaultCode`], with their statuses.
 const ONLY_OVER_HTTP: &[(&str, u16)] = &[
@@ -32,47 +43,77 @@ const ONLY_OVER_HTTP: &[(&str, u16)] = &[
 /// The statuses that each route of the program may give.
 const ALWAYS: [u16; 6] = [400, 412, 422, 500, 503, 504];
 
+/// The usual causes of 422, after one that the program has added.
+const ALSO_422: &str =
+    "Or the position is of another journal, or the key was used with another body";
+
 impl Document<'_> {
     /// The error responses of a route of the program. `own` has the statuses of its kind of route.
     pub(super) fn problems(&self, policy: &Policy, own: &[u16], rejections: Rejections) -> Value {
         let has_callers = self.access.callers.is_some();
-        let is_guarded = has_callers || policy.audience() == Audience::Operators;
+        let is_guarded =
+            (has_callers && !policy.is_anonymous) || policy.audience() == Audience::Operators;
         let is_limited = has_callers || policy.rate.is_some() || self.access.rates.all.is_some();
+        let has_total = self.access.rates.total.is_some() && policy.audience().has_total_limits();
         let mut statuses: VecSet<_> = ALWAYS.iter().chain(own).copied().collect();
         statuses.extend([401, 403].into_iter().filter(|_| is_guarded));
-        statuses.extend(is_limited.then_some(429));
+        statuses.extend((is_limited || has_total).then_some(429));
         statuses.extend(rejections.unwrap_or_default().iter().map(|(_, kind)| kind.status()));
-        let mut responses = self.other_problems();
+        let mut responses = other_errors(&|description| self.error(description));
         for status in statuses {
             responses[status.to_string()] = self.problem_with(status, rejections);
         }
         responses
     }
 
-    /// A handler, or a layer around it, may fail with any fault.
-    pub(super) fn other_problems(&self) -> Value {
-        object! {
-            "4XX": problem("The request was rejected", self.problem.clone()),
-            "5XX": problem("The node cannot serve the request", self.problem.clone()),
-        }
+    /// The error responses of a built-in route.
+    pub(super) fn built_in_problems(&self) -> Value {
+        other_errors(&|description| problem(description, self.problem.clone()))
+    }
+
+    /// An error response of a route of the program.
+    fn error(&self, description: &str) -> Value {
+        let Some(schema) = &self.error_body else {
+            return problem(description, self.problem.clone());
+        };
+        let mut response = response(description, None);
+        response["content"][error_style::MEDIA_TYPE]["schema"] = schema.clone();
+        response
     }
 
     fn problem_with(&self, status: u16, rejections: Rejections) -> Value {
         let own = rejections.unwrap_or_default().iter().filter(|(_, kind)| kind.status() == status);
         let own: VecSet<_> = own.map(|(code, _)| *code).collect();
-        let (mut description, mut schema) = (meaning(status).to_owned(), self.problem.clone());
+        let has_invalid_fields = status == 422 && self.invalid_status == 422;
+        let mut description = meaning(status).to_owned();
+        if has_invalid_fields {
+            description = format!("A field is missing or invalid. {ALSO_422}");
+        } else if status == 422 && !own.is_empty() {
+            description = format!("A value is not acceptable. {ALSO_422}");
+        }
         if !own.is_empty() {
             let quoted: Vec<_> = own.iter().map(|code| format!("`{code}`")).collect();
             description = format!("{description}. Rejections: {}", quoted.join(", "));
-            let faults = codes_of_framework(status).filter(|code| !own.contains(code));
+        }
+
+        let mut response = self.error(&description);
+        if self.error_body.is_none() && !own.is_empty() {
+            let mut faults: Vec<_> = codes_of_framework(status).collect();
+            if has_invalid_fields {
+                faults.push(FaultCode::InvalidMessage.as_str());
+            }
+            faults.retain(|code| !own.contains(code));
             let codes: Vec<_> = own.iter().copied().chain(faults).collect();
             // A layer of tower may respond with problems of its own.
             let keyword = if self.access.has_layers { "examples" } else { "enum" };
             let code = object! { "type": "string", keyword: codes };
             let own = object! { "type": "object", "properties": object! { "code": code } };
-            schema = object! { "allOf": [schema, own] };
+            response = problem(&description, object! { "allOf": [self.problem.clone(), own] });
         }
-        let mut response = problem(&description, schema);
+        if self.error_body.is_some() && status == 503 {
+            // A node that is still starting has no routes, and so cannot write the program's body.
+            response["content"][problem::MEDIA_TYPE]["schema"] = self.problem.clone();
+        }
         match status {
             401 => add_header(&mut response, "WWW-Authenticate", "How to authenticate"),
             429 | 503 => add_header(&mut response, "Retry-After", "The seconds until a retry"),
@@ -82,9 +123,17 @@ impl Document<'_> {
     }
 }
 
+/// A handler, or a layer around it, may fail with any fault.
+fn other_errors(error: &dyn Fn(&str) -> Value) -> Value {
+    object! {
+        "4XX": error("The request was rejected"),
+        "5XX": error("The node cannot serve the request"),
+    }
+}
+
 fn problem(description: &str, schema: Value) -> Value {
     let mut response = response(description, None);
-    response["content"]["application/problem+json"]["schema"] = schema;
+    response["content"][problem::MEDIA_TYPE]["schema"] = schema;
     response
 }
 

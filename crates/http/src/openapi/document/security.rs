@@ -4,7 +4,7 @@ use serde_json::Value;
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityScheme};
 
 use crate::Role;
-use crate::auth::access::{Access, Audience, METRICS_GRANT};
+use crate::auth::access::{Access, Audience, METRICS_GRANT, Policy};
 use crate::auth::passes::PASS_HEADER;
 use crate::schema::json::object;
 
@@ -23,6 +23,30 @@ impl<'a> Security<'a> {
     pub(super) fn of(access: &'a Access) -> Self {
         let callers = access.callers.as_ref().map(|callers| callers.schemes());
         Self { access, callers: callers.unwrap_or_default() }
+    }
+
+    /// The credentials for a route of the program. The empty alternative makes them optional (OpenAPI 3.1, 4.8.10).
+    pub(super) fn of_route(&self, policy: &Policy) -> Vec<Value> {
+        let is_optional = policy.has_optional_caller();
+        let audience = if is_optional { Audience::Callers } else { policy.audience() };
+        let mut alternatives = self.required(audience, &policy.grants);
+        if policy.fields.token.is_some() {
+            self.keep_tokens(&mut alternatives);
+        }
+        if is_optional {
+            alternatives.insert(0, object! {});
+        }
+        alternatives
+    }
+
+    /// Removes the credentials that `token_is` refuses from `alternatives`, which has one for each kind of caller. If
+    /// only API keys could fill the field, all stay, since an empty list would describe an open route.
+    fn keep_tokens(&self, alternatives: &mut Vec<Value>) {
+        let Some(callers) = &self.access.callers else { return };
+        if callers.token_schemes().any(|is_token| is_token) {
+            let mut are_tokens = callers.token_schemes();
+            alternatives.retain(|_| are_tokens.next() == Some(true));
+        }
     }
 
     /// The credentials that admit `audience`, with the grants as role names (OpenAPI 3.1, 4.8.30).

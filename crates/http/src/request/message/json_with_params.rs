@@ -81,13 +81,16 @@ impl<'de, A: MapAccess<'de>> MergedMap<'de, A> {
         }
         self.value = None;
         while let Some(key) = self.json.next_key_seed(KeySeed)? {
+            if self.params.is_filled(&key) {
+                self.json.next_value::<Value>()?;
+                self.contradictions.borrow_mut().push(Invalid::filled(&key));
+                continue;
+            }
             let Some(text) = self.params.get(&key) else {
                 return Ok(Some(key));
             };
             let value: Value = self.json.next_value()?;
-            if self.params.is_filled(&key) {
-                self.contradictions.borrow_mut().push(Invalid::filled(&key));
-            } else if !is_same(&value, text) {
+            if !is_same(&value, text) {
                 let is_expected = self.params.of_precondition == Some(&key);
                 let source = if is_expected { "precondition" } else { "path" };
                 let detail = format!("the {source} says `{text}`, and the body says `{value}`");

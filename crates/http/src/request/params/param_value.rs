@@ -22,6 +22,8 @@ pub(crate) struct ParamValue<'p> {
 
 #[derive(Clone, Copy)]
 enum Texts<'p> {
+    /// The value of a field that the server leaves empty. No client can send it.
+    Null,
     One(&'p str),
     /// One text for each item of a list.
     All(&'p [Param<'p>]),
@@ -35,6 +37,8 @@ enum ShapeSource<'p> {
 }
 
 impl<'p> ParamValue<'p> {
+    pub(crate) const NULL: Self = Self { texts: Texts::Null, shape: ShapeSource::Item(UNKNOWN) };
+
     pub(crate) fn one(fields: &'p Fields, name: &'p str, text: &'p str) -> Self {
         Self { texts: Texts::One(text), shape: ShapeSource::Field(fields, name) }
     }
@@ -55,7 +59,7 @@ impl<'p> ParamValue<'p> {
     fn text(self) -> Result<&'p str, Error> {
         match self.texts {
             Texts::One(text) => Ok(text),
-            Texts::All([]) => Err(de::Error::custom("is required")),
+            Texts::Null | Texts::All([]) => Err(de::Error::custom("is required")),
             Texts::All([(_, first), more @ ..]) => {
                 match more.iter().find(|(_, text)| text != first) {
                     None => Ok(first),
@@ -77,6 +81,7 @@ impl<'p> ParamValue<'p> {
     fn items(self) -> impl Iterator<Item = Self> {
         let shape = ShapeSource::Item(self.shape().items.as_deref().unwrap_or(UNKNOWN));
         let (one, all): (_, &[Param<'p>]) = match self.texts {
+            Texts::Null => (None, &[]),
             Texts::One(text) => (Some(text), &[]),
             Texts::All(texts) => (None, texts),
         };
@@ -84,9 +89,10 @@ impl<'p> ParamValue<'p> {
         texts.map(move |text| Self { texts: Texts::One(text), shape })
     }
 
-    /// True for `null` in a field that is given as JSON.
+    /// True for the server's null, and for `null` in a field that is given as JSON.
     fn is_null(self) -> bool {
         let is_null = match self.texts {
+            Texts::Null => return true,
             Texts::One(text) => text == "null",
             Texts::All(texts) => matches!(texts, [(_, text)] if text == "null"),
         };

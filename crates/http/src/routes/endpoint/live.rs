@@ -94,10 +94,13 @@ impl Endpoint {
             streams.changes.reach(seen).await;
         }
         let wait = context.deadline.take().unwrap_or_default();
+        // Only the first run takes a slot. The limit of streams covers the wait and the later runs.
+        let slot = self.guard.take_slot(admitted.caller(), &request)?;
         let (endpoint, changes) = (Arc::clone(self), streams.changes.subscribe());
         let (level, took) = (headers.level, Duration::ZERO);
         let mut query = LiveQuery { endpoint, request, admitted, context, level, changes, took };
         let mut reply = query.ask().await?;
+        drop(slot);
         preconditions::check_read(&query.request.headers, (!is_stream).then_some(reply.tag))?;
         if is_stream {
             let first = format!("{}{}", if is_reset { sse::RESET } else { "" }, reply.event());
@@ -123,7 +126,8 @@ async fn next_event(state: StreamState) -> Option<(String, StreamState)> {
         Err(error) => {
             let trace = query.context.trace.map(|trace| trace.trace_id);
             let trace = trace.unwrap_or_else(|| query.endpoint.observer.new_trace());
-            (sse::problem(&query.endpoint.problem(error, false, trace)), None)
+            let problem = query.endpoint.problem(error, false, trace);
+            (query.endpoint.errors.last_event(&problem), None)
         }
     })
 }

@@ -29,8 +29,9 @@ impl Endpoint {
         } else {
             None
         };
-        let (fields, filled) =
-            (&self.fields, self.caller_fields.values(admitted, &self.guard.access)?);
+        let filled = self.caller_fields.values(admitted, &self.guard.access)?;
+        let empty = self.caller_fields.empty_for(admitted);
+        let token = self.caller_fields.token(admitted, &parts.headers)?;
         let query = parts.uri.query();
         let version: Option<FilledField<'_>> = match self.version_field.as_deref() {
             Some(field) => {
@@ -38,34 +39,28 @@ impl Endpoint {
             }
             None => None,
         };
-        let has_only_path =
-            body.is_empty() && invalid.is_empty() && filled.is_empty() && version.is_none();
+        let sets_fields =
+            !filled.is_empty() || !empty.is_empty() || token.is_some() || version.is_some();
+        let has_only_path = body.is_empty() && invalid.is_empty() && !sets_fields;
         if let (Some(path), None, true) = (&path, query, has_only_path)
-            && message::from_path(draft, fields, path.iter())
+            && message::from_path(draft, &self.fields, path.iter())
         {
             return Ok(());
         }
-        let mut given: Vec<Param<'_>> = Vec::new();
-        match &path {
-            Some(path) => given.extend(path.iter().map(|(k, v)| (k.into(), v.into()))),
-            None if self.path_params > 0 => invalid.push(Invalid::body("the path is not UTF-8")),
-            None => {}
+        if path.is_none() && self.path_params > 0 {
+            invalid.push(Invalid::malformed("the path is not UTF-8"));
         }
+        let in_path = path.iter().flat_map(RawPathParams::iter);
+        let given: Vec<Param<'_>> =
+            in_path.map(|(name, text)| (name.into(), text.into())).collect();
         let missing = outside_path(&filled, &given)?;
-        // The captures of an outer router need not be fields.
-        if given.len() > self.path_params {
-            given.retain(|(name, text)| {
-                fields.takes(name) || !message::lacks(draft, fields, name, text)
-            });
-        }
-        let mut params = if self.has_body {
-            Params::of_command(fields, given)
-        } else {
-            Params::of_query(fields, given, query.unwrap_or_default(), &mut invalid)
-        };
-        params.ignores_unknown_fields = self.ignores_unknown_fields;
-        for (name, text) in missing {
+        refuse_in_path(&empty, &given)?;
+        let mut params = self.params(draft, given, query, &mut invalid);
+        for (name, text) in missing.into_iter().chain(token) {
             params.fill(name, text, &mut invalid);
+        }
+        for name in &empty {
+            params.fill_null(name, &mut invalid);
         }
         if let Some((name, version)) = &version {
             params.expect_version(name, version);
@@ -75,6 +70,9 @@ impl Endpoint {
             _ => None,
         };
         if !message::read(draft, body, &params, self.required.as_deref(), &mut invalid) {
+            if let Some((_, token)) = token {
+                hide_token(token, &mut invalid);
+            }
             return Err(CallError::Invalid(invalid));
         }
         if self.checks_spelling.load(Ordering::Relaxed)
@@ -83,11 +81,39 @@ impl Endpoint {
         {
             self.report_spelling(misspelt)?;
         }
+        let token_field = token.map(|(name, _)| name);
+        for name in empty.into_iter().chain(token_field) {
+            verify_read(draft, body, &params, name)?;
+        }
         CallerFields::verify(draft, &filled)?;
         CallerFields::verify(draft, version.as_slice()).map_err(|_| {
             PreconditionFailed("the command does not keep the version in its field".to_owned())
         })?;
         Ok(())
+    }
+
+    /// The parameters that the client has given: those of the path, and for a route without a body the query string.
+    fn params<'a>(
+        &'a self,
+        draft: &mut dyn Draft,
+        mut in_path: Vec<Param<'a>>,
+        query: Option<&'a str>,
+        invalid: &mut Vec<Invalid>,
+    ) -> Params<'a> {
+        let fields = &self.fields;
+        // The captures of an outer router need not be fields.
+        if in_path.len() > self.path_params {
+            in_path.retain(|(name, text)| {
+                fields.takes(name) || !message::lacks(draft, fields, name, text)
+            });
+        }
+        let mut params = if self.has_body {
+            Params::of_command(fields, in_path)
+        } else {
+            Params::of_query(fields, in_path, query.unwrap_or_default(), invalid)
+        };
+        params.ignores_unknown_fields = self.ignores_unknown_fields;
+        params
     }
 
     /// Refuses a query, which would reply without one of its filters. A command only warns: its sender may be a
@@ -106,6 +132,41 @@ impl Endpoint {
             );
         }
         Ok(())
+    }
+}
+
+/// Refuses a guest whose path has one of the `empty` fields. Only an outer router can have such a parameter.
+fn refuse_in_path(empty: &[&str], path: &[Param<'_>]) -> Result<(), AccessError> {
+    match path.iter().find(|(name, _)| empty.contains(&&**name)) {
+        Some((name, _)) => {
+            Err(AccessError::Unauthenticated(format!("a path with `{name}` needs a caller")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks that the message has taken the field `name` from the server. If serde reads the `viewer` of the schema as
+/// `user`, it skips the server's value, and a client could send `user`.
+fn verify_read(
+    draft: &mut dyn Draft,
+    body: &[u8],
+    params: &Params<'_>,
+    name: &str,
+) -> Result<(), AccessError> {
+    if message::reads_field(draft, body, params, name) {
+        return Ok(());
+    }
+    Err(AccessError::Denied(format!(
+        "the message does not read the field `{name}`, which only the server may set"
+    )))
+}
+
+/// Removes `token` from the errors. A type that refuses a text, such as an enum, quotes that text.
+#[cold]
+fn hide_token(token: &str, invalid: &mut [Invalid]) {
+    let escaped = format!("{token:?}");
+    for error in invalid {
+        error.detail = error.detail.replace(&escaped, "•••").replace(token, "•••");
     }
 }
 

@@ -36,7 +36,8 @@ impl Endpoint {
         headers: &mut CallHeaders,
         report: &mut Option<Report>,
     ) -> Result<Response, CallError> {
-        self.admit(guard, parts, headers).await?;
+        let admitted = self.admit(guard, parts, headers).await?;
+        let mut slot = guard.take_slot(admitted.caller(), parts)?;
         let (node, key) =
             (&self.observer.node, read_key(parts, headers).map_err(CallError::Invalid)?);
         let saga = node.recorded_call(self.name, &key, headers.context().owner_of_key());
@@ -48,6 +49,10 @@ impl Endpoint {
                 .read_input(&status)
                 .map_err(|fault| CallError::Fault(fault.with_outcome(Outcome::Unknown)))?;
             headers.set_key(&key);
+            if !status.has_answer() {
+                // A long poll may wait for minutes, as for a saga that needs a person's approval.
+                drop(slot.take());
+            }
             let replied = exchange.call(node, headers).await;
             *report = replied.report;
             // Only a call that has passed the layers has a report.

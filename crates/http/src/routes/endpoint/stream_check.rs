@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{FromRequestParts, RawPathParams};
-use axum::http::Uri;
+use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, Uri};
 use catga_core::{Context, DomainError, Failure, FaultCode, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
@@ -18,6 +19,9 @@ use crate::response::problem::Rejected;
 
 /// Ids that no caller has, for a field that is a text or a UUID, and for a number.
 const STRANGERS: [&str; 2] = ["ffffffff-ffff-4fff-bfff-ffffffffffff", "2147483647"];
+
+/// An `Authorization` that no caller has, for the field of `token_is`.
+const STRANGER_CREDENTIAL: &str = "Bearer ffffffff-ffff-4fff-bfff-ffffffffffff";
 
 /// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
@@ -57,18 +61,25 @@ impl<M: Query> ReplyCheck<M> {
         admitted: &AdmittedClient,
         mut context: Context,
     ) -> Result<bool, CallError> {
-        let (Some(doubt), AdmittedClient::Caller(reader)) = (&self.doubt, admitted) else {
-            return Ok(true);
+        let Some(doubt) = &self.doubt else { return Ok(true) };
+        let AdmittedClient::Caller(reader, proof) = admitted else {
+            // A guest is a stranger already.
+            return Ok((doubt.is_public)(&reply, &reply));
         };
         let endpoint = &self.endpoint;
+        let fields = &endpoint.caller_fields;
+        if fields.token.is_some() {
+            request.headers.insert(AUTHORIZATION, HeaderValue::from_static(STRANGER_CREDENTIAL));
+        }
         for id in STRANGERS {
             let mut stranger = reader.clone().with_grants(endpoint.guard.grants.clone());
-            match endpoint.caller_fields.caller {
-                Some(_) => stranger.id = id.into(),
-                None => stranger.tenant = Some(id.into()),
+            if fields.caller.is_none() && fields.tenant.is_some() {
+                stranger.tenant = Some(id.into());
+            } else {
+                stranger.id = id.into();
             }
             stranger.write_to(&mut context);
-            let stranger = AdmittedClient::Caller(stranger);
+            let stranger = AdmittedClient::Caller(stranger, *proof);
             let mut draft = DraftOf::<M>::without_body();
             if endpoint.read(&mut draft, request, &[], &stranger, Vec::new()).await.is_err() {
                 continue;

@@ -10,13 +10,18 @@ use tokio::sync::watch;
 /// Limits how often a live query runs.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How often the live queries of a node with imports run although its own journal has not changed.
+const REMOTE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Notifies the live queries of a server when the journal, a projection or a table has advanced.
 ///
 /// It does not track which views a query reads: a handler may read them through other services, tasks or the history,
-/// and a missed one would leave a client with an old reply forever.
+/// and a missed one would leave a client with an old reply forever. For the same reason it notifies all queries each
+/// [`REMOTE_INTERVAL`] if the node has imports. Any handler may then ask another shard or application, whose changes
+/// this node does not see.
 pub(crate) struct ChangeNotifier {
     node: Node,
-    /// The sum of all offsets, which grows with each change.
+    /// The sum of all offsets and of the elapsed remote intervals, which grows with each change.
     progress: watch::Sender<u64>,
     sampler: Mutex<Task>,
 }
@@ -55,13 +60,18 @@ impl Drop for ChangeNotifier {
 }
 
 async fn sample(node: Node, progress: watch::Sender<u64>) {
+    let has_imports = node.exports().has_imports();
     while node.is_running() {
         node.host().sleep(SAMPLE_INTERVAL).await;
         if progress.receiver_count() > 0 {
             let views = node.projections().into_iter();
             let views =
                 views.map(|view| view.position.offset.0 + u64::from(view.quarantined.is_some()));
-            let sum = views.fold(node.position().offset.0, u64::wrapping_add);
+            let mut sum = views.fold(node.position().offset.0, u64::wrapping_add);
+            if has_imports {
+                let intervals = node.host().now().as_millis() / REMOTE_INTERVAL.as_millis();
+                sum = sum.wrapping_add(intervals as u64);
+            }
             progress.send_if_modified(|last| std::mem::replace(last, sum) != sum);
         }
     }

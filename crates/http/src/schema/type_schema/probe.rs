@@ -73,6 +73,9 @@ pub(super) struct Notes {
 }
 
 impl Probe {
+    /// For a type without `Deserialize`. It sees nothing at any place.
+    pub(super) const BLIND: Self = Self(|_| {});
+
     pub(super) fn of<T: DeserializeOwned>() -> Self {
         Self(|reader| drop(reader.read(PhantomData::<T>)))
     }

@@ -4,6 +4,8 @@
 //! So a list walks each memtable once, without the lock of the state. The head of a stream is never deleted, so the
 //! layers are simply united.
 
+use std::ops::ControlFlow;
+
 use catga_core::StreamName;
 use catga_engine::MemoryState;
 
@@ -12,6 +14,9 @@ use super::{Heads, OlderLayers, stream_head};
 use crate::StreamPattern;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
+
+/// How many names a visit reads from each table of the index at once.
+const VISITED_AT_ONCE: usize = 1024;
 
 /// The streams of all layers at one moment.
 pub(crate) struct StreamLayers {
@@ -42,6 +47,45 @@ impl StreamLayers {
             first.add_index(&older.index, pattern)?;
         }
         Ok(first.names)
+    }
+
+    /// Calls `visit` with each name that begins with `prefix`, until it breaks. A name in several layers repeats.
+    pub(crate) fn visit(
+        self,
+        prefix: &str,
+        visit: &mut dyn FnMut(&str) -> ControlFlow<()>,
+    ) -> Result<(), SegmentError> {
+        let mut breaks_in = |state: &MemoryState| {
+            let mut names = state.streams().map(|(name, _head)| name.as_str());
+            names.any(|name| name.starts_with(prefix) && visit(name).is_break())
+        };
+        if breaks_in(&self.active) {
+            return Ok(());
+        }
+        drop(self.active);
+        let Some(older) = &self.older else { return Ok(()) };
+        if older.newest_first().any(|memtable| breaks_in(&memtable.state)) {
+            return Ok(());
+        }
+
+        let index = &older.index;
+        let prefix = key(STREAM, prefix);
+        let mut from = Some(prefix.to_vec());
+        while let Some(first) = from.take() {
+            let ranges = index.ranges(&prefix, &first, VISITED_AT_ONCE)?;
+            // The next round begins at the first name that any table has left unread, and visits all from there.
+            from = ranges.iter().filter_map(|range| range.unread.as_deref()).min().map(Vec::from);
+            for (key, _head) in ranges.iter().flat_map(|range| &range.changes) {
+                if from.as_deref().is_some_and(|next| **key >= *next) {
+                    continue;
+                }
+                let name = str::from_utf8(&key[1..]);
+                if visit(name.map_err(|_| index.foreign("invalid stream name"))?).is_break() {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -193,3 +193,25 @@ fn backups_of_a_shard_in_a_folder_are_not_superfluous() {
         assert!(found.starts_with("not verified"), "{found}");
     });
 }
+
+#[test]
+fn the_first_backup_is_made_beside_the_folders_of_other_shards() {
+    catga_virtual_host::run(1, async |_| {
+        let fixture = Fixture::new(1).await;
+        let files = fixture.files();
+        let shard = fixture.other_journal(9).await;
+        let of_shard = Backups::new("/backups/shop-1");
+        shard.backup(of_shard.clone(), Offset::ZERO).await.expect("a backup");
+        // This shard has started, and has made no backup yet.
+        Backups::new("/backups/shop-2").prepare(&files).await.expect("prepared");
+
+        fixture.back_up().await;
+        assert_eq!(listed(&files).len(), 1);
+        assert_eq!(of_shard.list(&files).expect("its backups stay").len(), 1);
+
+        // A folder with other data still shows that the directory is the wrong one.
+        files.create_dir("/home/ann/letters".as_ref()).await.expect("created");
+        let rejected = fixture.try_back_up(Backups::new("/home")).await.expect_err("it is foreign");
+        assert!(matches!(rejected, BackupError::NotBackups { .. }), "{rejected}");
+    });
+}

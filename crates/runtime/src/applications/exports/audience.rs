@@ -26,6 +26,7 @@ use crate::applications::module_move::event_use::EventWatch;
 use crate::applications::shards::{OwnShard, passed_call};
 use crate::applications::{APPLICATION_PREFIX, Export};
 use crate::calls::answer::{CallAnswer, Said};
+use crate::calls::receipt::Receipt;
 use crate::calls::request::CallHeaders;
 use crate::calls::{CallCounts, CallSpan, Calls, check_resumed, description};
 use crate::command::catalog::Handler;
@@ -146,6 +147,9 @@ impl Audience {
         }
 
         let context = &mut headers.context;
+        if headers.job_since.is_some() {
+            context.receipt = Receipt::of_request(caller, sent);
+        }
         // Scope idempotency keys to the calling application rather than to the user. An application then cannot reach
         // another caller's keys by naming the same user.
         context.key_owner = Some(Arc::clone(&application_principal));

@@ -7,8 +7,7 @@
 //! # The states of a job
 //!
 //! The state is in the journal, under the job's key. Each request reads it afresh, so any node can answer. In the
-//! table, an *edge layer* is middleware around the whole call, and a *turn* is one node's exclusive right to run the
-//! handler.
+//! table, an *edge layer* is middleware around the whole call.
 //!
 //! | state            | what happens                                                  | next state       |
 //! |------------------|---------------------------------------------------------------|------------------|
@@ -17,8 +16,8 @@
 //! | new              | the attempt ends with a permanent fault                       | failed           |
 //! | new              | the attempt fails in any other way                            | new              |
 //! | new              | the command is a saga, and the saga begins                    | saga running     |
-//! | new              | the handler takes no `Tx`, and a node takes the first turn    | handler running  |
-//! | new              | a withdrawal arrives                                          | withdrawn        |
+//! | new              | the handler takes no `Tx`, and a node begins an attempt       | handler running  |
+//! | new              | a withdrawal or an expired send arrives                       | withdrawn        |
 //! | new              | the job becomes older than [`AGE_MAX`]                        | expired          |
 //! | saga running     | a withdrawal arrives, and requests that the saga be cancelled | saga running     |
 //! | saga running     | the saga ends as cancelled by the withdrawal                  | withdrawn        |
@@ -26,9 +25,9 @@
 //! | handler running  | a request or a withdrawal arrives, and is told to wait        | handler running  |
 //! | handler running  | the handler gives a final answer                              | answered         |
 //! | handler running  | the handler fails with a permanent fault                      | failed           |
-//! | handler running  | the handler fails in any other way, or its turn times out     | between attempts |
-//! | between attempts | a request arrives, and its node takes the next turn           | handler running  |
-//! | between attempts | a withdrawal arrives                                          | timed out        |
+//! | handler running  | the handler fails in any other way, or its node is lost       | between attempts |
+//! | between attempts | a request arrives, and its node begins an attempt             | handler running  |
+//! | between attempts | a withdrawal or an expired send arrives                       | timed out        |
 //!
 //! A *final answer* is a reply, or a rejection that is not transient. The states "answered", "failed", "withdrawn" and
 //! "timed out" are recorded ends, and every later request gets the same result. "Timed out" means that the job was
@@ -36,30 +35,29 @@
 //! `step-timed-out`. "Expired" is not recorded.
 //!
 //! A handler without a `Tx` needs two effects, and therefore two keys. The effect under the job's key records that the
-//! handler has begun. The one under the *second key*, `KEY/answer`, records how the job has ended.
+//! handler has begun. The one under the *second key*, `KEY/answer`, records how the job has ended. The journal does not
+//! tell "handler running" from "between attempts": only the node that runs the handler knows.
 //!
 //! # Modules
 //!
 //! - [`recorded`] reads the state of a job from the journal, and writes effects under its keys.
-//! - [`turns`] lets one node at a time run a handler without a `Tx`.
 //! - [`attempt`] runs the handler once, and records its answer if that is final.
 
 mod attempt;
 mod recorded;
-mod turns;
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, Outcome};
+use catga_core::{Context, Fault, FaultCode};
 use catga_engine::RecordedAnswer;
 use catga_journal::Survives;
 use catga_journal::failpoints::Failpoint;
 
-use self::attempt::{EndedAttempt, HandlerKind};
-use self::turns::{JobTurns, TurnState};
+use self::attempt::HandlerKind;
 use super::exported::ExportedMessage;
-use super::running_jobs::{RunningJob, RunningJobs};
+use super::other_nodes::{self, Elsewhere};
+use super::running_jobs::RunningJobs;
 use crate::applications::shards::passed_job;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
@@ -125,9 +123,6 @@ impl<'a> CalleeJob<'a> {
         self.check_incarnation()?;
         let node = &*self.node.context;
         let name = self.message.message.name;
-        // Turns are recorded under keys derived from the job's key. Create `turns` now, because `recorded_answer` may
-        // switch `self.key()` to the second key.
-        let mut turns = JobTurns::new(self.node, name, self.key());
 
         // Look for a recorded answer before decoding the body or looking up the handler. A finished job is then not
         // repeated even if a new release has changed the encoding or the handler.
@@ -145,16 +140,24 @@ impl<'a> CalleeJob<'a> {
         let handler = HandlerKind::of(self.node, name);
         let is_plain = handler == HandlerKind::Plain;
         let mut running_job = if is_plain { running.enter(self.callers_key()) } else { None };
-        let runs_here_already = is_plain && running_job.is_none();
-        let turn =
-            if runs_here_already { TurnState::Taken } else { self.read_turn(&mut turns).await? };
-        // A withdrawal takes the turn too, so that no attempt begins while the withdrawal is being recorded.
-        let withdrawal_needs_turn = self.headers.is_withdrawal && self.is_external;
-        if turn == TurnState::Taken || (withdrawal_needs_turn && !turns.take().await?) {
-            return Ok(self.recorded_answer().await?.unwrap_or_else(still_running));
+        if is_plain && running_job.is_none() {
+            return Ok(still_running());
+        }
+        let mut late_failure = None;
+        if self.is_external && node.peers.is_some() {
+            match Box::pin(other_nodes::ask(node, self.callers_key())).await {
+                Elsewhere::Running => return Ok(still_running()),
+                Elsewhere::Failed(failure) => late_failure = Some(*failure),
+                Elsewhere::Nothing => {}
+            }
+            // Another node may just have ended the job, and this node may lag behind that effect.
+            node.confirmed_head(self.time_left()).await?;
+            if let Some(answer) = self.recorded_answer().await? {
+                return Ok(answer);
+            }
         }
 
-        if self.headers.is_withdrawal {
+        if self.headers.is_withdrawal || self.headers.has_expired {
             if Failpoint::WithdrawalUnrecorded.is_active() {
                 return Ok(CallAnswer::unrecorded(Said::Withdrawn));
             }
@@ -176,31 +179,32 @@ impl<'a> CalleeJob<'a> {
         if let Some(running_job) = &mut running_job {
             // If the previous attempt failed after the caller had stopped waiting, report that failure instead of
             // beginning another attempt.
-            if let Some(failure) = self.late_failure(turn, running_job) {
-                turns.end(None).await;
+            if let Some(failure) = late_failure.or_else(|| running.take_failure(self.callers_key()))
+            {
                 return Ok(failure);
             }
             let is_send = !self.headers.waits_for_saga;
             running_job.admit(node, is_send.then_some(name))?;
 
-            let has_turn = turns.take().await?;
-            // Read again, since another request may have ended the job meanwhile. If the first turn was just taken,
-            // this read finds the effect that records it, and switches `self.key()` to the second key.
-            if let Some(answer) = self.recorded_answer().await? {
-                return Ok(answer);
-            }
-            if !has_turn {
-                return Ok(still_running());
+            if !self.is_external {
+                let is_first = self.record_begin().await?;
+                // This read finds the effect that has won, and switches `self.key()` to the second key.
+                if let Some(answer) = self.recorded_answer().await? {
+                    return Ok(answer);
+                }
+                if !is_first {
+                    return Ok(still_running());
+                }
             }
         }
 
         let attempt = self.attempt(running, &payload, handler).await;
-        // Without a recorded answer, the caller will retry. End the turn, so that any node can make the next attempt.
-        if let Some(running_job) = running_job
-            && !attempt.is_recorded()
+        // The caller has stopped waiting, so keep a failure for its next request.
+        if attempt.is_late
+            && let Some(running_job) = running_job
+            && let Ok(failure @ CallAnswer { recorded_at: None, .. }) = &attempt.answer
         {
-            let late_failure = keep_late_failure(&attempt, &running_job);
-            turns.end(late_failure).await;
+            running_job.keep_failure(failure.clone());
         }
         attempt.answer
     }
@@ -251,36 +255,6 @@ impl<'a> CalleeJob<'a> {
         })
     }
 
-    /// Finds out whether another node may be running the handler.
-    async fn read_turn(&self, turns: &mut JobTurns<'_>) -> Result<TurnState, Fault> {
-        // A job whose handler has never begun has no turns to read.
-        if !self.is_external || turns.read().await? == TurnState::Free {
-            return Ok(TurnState::Free);
-        }
-        // This node may not have applied the end of that turn yet, so catch up and read again.
-        self.node.context.confirmed_head(self.time_left()).await?;
-        turns.read().await
-    }
-
-    /// The failure of the previous attempt, if that attempt ended after the caller had stopped waiting.
-    fn late_failure(&self, turn: TurnState, running_job: &RunningJob<'_>) -> Option<CallAnswer> {
-        let kept = running_job.take_failure();
-        // A node without peers relies on its memory: it makes all attempts itself, and does not record when a turn
-        // ends.
-        if self.node.context.peers.is_none() {
-            return kept;
-        }
-
-        // In a cluster, trust the journal rather than `kept`: another node may have reported that failure already.
-        let TurnState::FailedLate(code) = turn else { return None };
-        // Only the node that made the attempt has the text of the failure. The journal has just its code.
-        kept.or_else(|| {
-            let fault = Fault::new(code, "the handler has failed; see the log of the callee");
-            let answer = CallAnswer::from(fault.with_outcome(Outcome::Unknown));
-            Some(CallAnswer { is_external: true, postponed: Some(Duration::ZERO), ..answer })
-        })
-    }
-
     /// True if this request waits for the end of the job's saga. A send never waits. A step waits unless the request is
     /// marked as *brief*; the caller then asks again later.
     fn waits_for_saga(&self) -> bool {
@@ -306,22 +280,6 @@ impl<'a> CalleeJob<'a> {
     fn time_left(&self) -> Duration {
         self.until.saturating_sub(self.node.context.host.now())
     }
-}
-
-/// If `attempt` failed after the caller had stopped waiting, keeps that failure in memory for the job's next request.
-///
-/// Returns the fault code to record when the turn ends, so that other nodes can report the failure too. Returns `None`
-/// if the failure was not late, or if the handler asked to postpone the job. A postponed attempt does not count towards
-/// the caller's limit of attempts, so the caller need not learn of it.
-fn keep_late_failure(attempt: &EndedAttempt, running_job: &RunningJob<'_>) -> Option<FaultCode> {
-    let failure = attempt.answer.as_ref().ok()?;
-    if !attempt.is_late {
-        return None;
-    }
-    running_job.keep_failure(failure.clone());
-
-    let is_counted = failure.postponed.is_none_or(|wait| wait.is_zero());
-    is_counted.then(|| failure.fault().map_or(FaultCode::Internal, Fault::code))
 }
 
 /// The answer that tells the caller to wait, since an earlier attempt may still be running.

@@ -47,6 +47,18 @@ impl Exports<'_> {
         applications.server.is_some() || !applications.imports.is_empty()
     }
 
+    /// True if the node has an import, as each of several shards does.
+    #[doc(hidden)]
+    pub fn has_imports(self) -> bool {
+        !self.0.0.applications.imports.is_empty()
+    }
+
+    /// The name of this node's shard; `None` if the program has no shards.
+    #[doc(hidden)]
+    pub fn shard(self) -> Option<String> {
+        self.0.0.program.inventory.shard.clone()
+    }
+
     /// True if an export that is served over HTTP has a caller that is not one of `shards`.
     #[doc(hidden)]
     pub fn need_http(self, shards: &[String]) -> bool {

@@ -65,6 +65,18 @@ impl RunningJobs {
         is_new.then(|| RunningJob { jobs: self, key: key.to_owned(), send: None })
     }
 
+    /// True if the job with `key` is marked as running.
+    pub(super) fn contains(&self, key: &str) -> bool {
+        self.0.lock().running.contains(key)
+    }
+
+    /// Removes and returns the late failure that was [kept](RunningJob::keep_failure) for the job with `key`.
+    pub(super) fn take_failure(&self, key: &str) -> Option<CallAnswer> {
+        let failures = &mut self.0.lock().failures;
+        let index = failures.iter().position(|failure| failure.key == key)?;
+        failures.remove(index).map(|failure| failure.answer)
+    }
+
     /// Runs the `handler` of the job with `key` under the supervisor. Fails without running the handler if this job has
     /// crashed the process several times.
     pub(super) async fn supervise(
@@ -144,13 +156,6 @@ impl RunningJob<'_> {
             failures.pop_front();
         }
         failures.push_back(LateFailure { key: self.key.clone(), answer: failure });
-    }
-
-    /// Removes and returns the late failure that was [kept](Self::keep_failure) for this job.
-    pub(super) fn take_failure(&self) -> Option<CallAnswer> {
-        let failures = &mut self.jobs.0.lock().failures;
-        let index = failures.iter().position(|failure| failure.key == self.key)?;
-        failures.remove(index).map(|failure| failure.answer)
     }
 }
 

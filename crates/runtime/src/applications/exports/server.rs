@@ -17,6 +17,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use catga_calls::CallTransport;
 use catga_core::Offset;
 use catga_core::sorted::sort_by_key;
@@ -28,6 +29,7 @@ use tokio::sync::{Semaphore, oneshot};
 use super::audience::Audience;
 use super::medium::Medium;
 use super::name_claim::NameClaim;
+use super::other_nodes;
 use super::running_jobs::RunningJobs;
 use crate::applications::Export;
 use crate::applications::shards::OwnShard;
@@ -64,6 +66,8 @@ pub(crate) struct ExportServer {
     /// Each request that a shutdown must wait for holds one permit.
     pub(super) awaited: Arc<Semaphore>,
     pub(super) running: RunningJobs,
+    /// A pointer to [`other_nodes::answer`], so that the linker leaves that code out of a program without exports.
+    pub(crate) answer_peer: fn(&Self, &[u8]) -> Bytes,
     /// [`SET`] once new requests are refused.
     pub(super) draining: Watermark,
     /// [`SET`] once the tasks of the running requests must end.
@@ -88,6 +92,7 @@ impl ExportServer {
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             awaited: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             running: RunningJobs::default(),
+            answer_peer: other_nodes::answer,
             draining: Watermark::default(),
             stopped: Watermark::default(),
         }

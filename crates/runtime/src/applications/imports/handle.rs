@@ -9,13 +9,14 @@ use std::sync::Arc;
 use catga_core::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
 use catga_host::BoxFuture;
 
+use super::lost_jobs;
 use super::resume::{Comparison, Lost, resume};
 use crate::applications::CheckedImport;
 use crate::applications::module_move::move_out::{check_named_sends, move_out};
 use crate::applications::shards::people::shard_of;
 use crate::base::context::NodeContext;
 use crate::base::late::Late;
-use crate::calls::{Calls, Repeat, decryption, origin, request};
+use crate::calls::{Calls, Repeat, check_resumed, decryption, origin, request};
 use crate::node::NodeInner;
 use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
 
@@ -72,14 +73,43 @@ impl ImportHandle {
         text.map(decode).transpose()
     }
 
-    /// Lists the work that the imported application has lost, such as by a restore. This reads the whole history of
-    /// this application's sagas.
+    /// Lists the work between this application and the imported one that either has lost, such as by a restore. The
+    /// list can be read again after [`resume`](Self::resume), and after restarts.
+    ///
+    /// If this handle names a group of shards, the list covers all of them. A shard that does not answer is then one of
+    /// [`Lost::gaps`].
     ///
     /// # Errors
     /// When the imported application does not answer.
     pub async fn lost(&self) -> Result<Lost, Fault> {
-        let (import, calls) = self.find()?;
-        Ok(Comparison::of(&import, &calls).await?.lost)
+        let fault = match self.find() {
+            Ok((import, calls)) => return lost_with(&import, &calls).await,
+            Err(fault) => fault,
+        };
+        let node = self.node.get()?;
+        if !node.program.inventory.shards.contains_key(&self.application) {
+            return Err(fault);
+        }
+        let calls = node.jobs.calls.clone();
+        let mut shards = node.applications.imports.clone();
+        shards.retain(|import| *import.link.import() == self.application);
+        drop(node);
+
+        check_resumed(&calls.scheduler).await?;
+        let mut all = Lost::default();
+        for shard in shards {
+            match lost_with(&shard, &calls).await {
+                Ok(lost) => {
+                    all.jobs.extend(lost.jobs);
+                    all.undecided.extend(lost.undecided);
+                    all.gaps.extend(lost.gaps);
+                    all.steps.extend(lost.steps);
+                    all.copied_effects += lost.copied_effects;
+                }
+                Err(fault) => all.gaps.push(lost_jobs::gap("the jobs with", &shard.link, &fault)),
+            }
+        }
+        Ok(all)
     }
 
     /// Accepts the present journal of the imported application, for example after a restore, so that sends, saga steps
@@ -94,9 +124,10 @@ impl ImportHandle {
     pub async fn resume(&self) -> Result<Lost, Fault> {
         let (import, calls) = self.find()?;
         origin::abandon_handled(&calls, &import.link).await?;
-        let lost = resume(&import, &calls).await?;
+        let mut lost = resume(&import, &calls).await?;
         // Wake the task that watches the import, so that it clears its findings at once.
         import.link.changed.notify_one();
+        Box::pin(lost_jobs::complete(&mut lost, &import.link, &calls)).await;
         Ok(lost)
     }
 
@@ -151,6 +182,18 @@ impl ImportHandle {
         };
         Ok((import.clone(), node.jobs.calls.clone()))
     }
+}
+
+/// Lists what this application and the callee of `import` have lost.
+fn lost_with<'a>(
+    import: &'a CheckedImport,
+    calls: &'a Calls,
+) -> BoxFuture<'a, Result<Lost, Fault>> {
+    Box::pin(async move {
+        let mut lost = Comparison::of(import, calls).await?.lost;
+        lost_jobs::complete(&mut lost, &import.link, calls).await;
+        Ok(lost)
+    })
 }
 
 /// Reports a finding if decrypted data of `import` could outlive the person's erasure. That can happen when a

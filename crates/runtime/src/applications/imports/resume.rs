@@ -3,28 +3,37 @@
 //! The `ImportRecord` stores the *incarnation* of the callee's journal, an id that changes with each restore. If the
 //! callee has another incarnation, it may have lost saga steps that it has answered, and events that were copied from
 //! it. Sends and steps to the callee then wait, and so does the copying of its events. The operator's command
-//! `imports lost` lists the losses, and `imports resume` accepts them by recording the new incarnation.
+//! `imports lost` lists the losses, and `imports resume` stores them and records the new incarnation.
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
 use serde::Serialize;
 
+use super::lost_jobs::{LostJob, by_callee};
 use crate::applications::CheckedImport;
 use crate::applications::copies::resumption::Resumption;
 use crate::calls::{Calls, ImportRecord};
 use crate::command::commit::Writes;
-use crate::sagas::{LostStep, lost_steps};
+use crate::sagas::LostStep;
 use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::applications::import_handle";
 
-/// The work that an imported application has lost, for example by a restore, as far as this application can tell.
+/// The work that this application or an imported one has lost, for example by a restore. Direct calls are not listed,
+/// since they leave no record in the caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Lost {
-    /// The steps and compensations whose answers the imported application has lost, up to 10,000. Sends and direct
-    /// calls are not listed, since they leave no record in this application.
+    /// The sends, steps and compensations that only one side still has, from all restores of either side.
+    pub jobs: Vec<LostJob>,
+    /// The steps that a callee has run for a saga which its restored caller still has, and which has not got that far
+    /// again. Such a step becomes one of `jobs` if the saga ends without it.
+    pub undecided: Vec<LostJob>,
+    /// Why `jobs` may be incomplete, such as a shard that is down. Empty if the list is complete.
+    pub gaps: Vec<String>,
+    /// The steps and compensations whose answers the imported application has lost since the last
+    /// [`resume`](crate::ImportHandle::resume), up to 10,000. Prefer `jobs`.
     pub steps: Vec<LostStep>,
     /// The number of lost effects whose events this application had already copied.
     pub copied_effects: u64,
@@ -35,6 +44,8 @@ pub(super) struct Comparison {
     pub(super) lost: Lost,
     /// The writes that let the import go on. They conflict if the record of the import has changed meanwhile.
     writes: Writes,
+    /// False if the callee has its journal in memory, and so loses it at each restart.
+    is_durable: bool,
 }
 
 impl Comparison {
@@ -44,7 +55,7 @@ impl Comparison {
     ) -> BoxFuture<'a, Result<Self, Fault>> {
         Box::pin(async move {
             let link = &import.link;
-            let journal = calls.commands.node.current_journal().await?;
+            calls.commands.node.current_journal().await?;
             let (offset, mut record) = ImportRecord::bound(link, calls).await?;
             let description = link.describe(calls).await?;
 
@@ -53,10 +64,7 @@ impl Comparison {
             let former = known.filter(|known| *known != incarnation);
             // The last offset that the callee's two incarnations share; `None` if the incarnation has not changed.
             let common = former.map(|former| description.common_offset(former));
-            let mut lost = Lost::default();
-            if let Some(common) = common {
-                lost.steps = lost_steps(journal, &link.application, incarnation, common).await?;
-            }
+            let mut lost = by_callee::find(link, calls, &description, known).await?;
 
             // Resuming also accepts the loss of any events that the callee has forgotten before they were copied.
             record.missed_upto = description.forgotten_upto;
@@ -69,7 +77,7 @@ impl Comparison {
                 lost.copied_effects = resumption.lost;
                 writes.events.extend(resumption.event);
             }
-            Ok(Self { lost, writes })
+            Ok(Self { lost, writes, is_durable: description.durable })
         })
     }
 }
@@ -79,7 +87,11 @@ impl Comparison {
 pub(super) async fn resume(import: &CheckedImport, calls: &Calls) -> Result<Lost, Fault> {
     let mut conflicts = Conflicts::default();
     let lost = loop {
-        let Comparison { lost, writes } = Comparison::of(import, calls).await?;
+        let Comparison { lost, writes, is_durable } = Comparison::of(import, calls).await?;
+        // Store the list first: once the new incarnation is recorded, no comparison finds these jobs again.
+        if is_durable {
+            Box::pin(by_callee::store(&lost, &import.link, calls)).await?;
+        }
         if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
             break lost;
         }

@@ -4,8 +4,9 @@ use std::any::{Any, TypeId};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{Message, Request, Stream, StreamKey, StreamName};
+use catga_core::{KeyKind, Message, Request, StreamKey, StreamName};
 
+use super::parts::Declaration;
 use crate::base::message_type::MessageType;
 use crate::base::placement::Placement;
 
@@ -21,12 +22,17 @@ type KeyOf = dyn Fn(&dyn Any) -> Option<StreamName> + Send + Sync;
 struct KeyedMessage {
     message: MessageType,
     key_of: Arc<KeyOf>,
+    /// False if the key is a tuple, or may be one.
+    has_one_part: bool,
 }
 
 /// The applications that run one program as shards, and the key that chooses the shard of each message.
 ///
 /// The shards and their callers share this declaration; see [`Import::sharded`](crate::Import::sharded) and
 /// [`Builder::shard`](crate::Builder::shard).
+///
+/// Each stream, singleton and index is placed by a key, or declared as one for each shard; see
+/// [`Sharded`](crate::Sharded). A shard reports whatever is neither, or [refuses](Self::strict) it.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -43,15 +49,18 @@ struct KeyedMessage {
 pub struct Shards {
     pub(crate) placement: Arc<Placement>,
     keys: Vec<KeyedMessage>,
-    /// The categories that [`streams`](Self::streams) has declared, spelled as in a `StreamName`.
-    pub(super) categories: Vec<String>,
+    /// What the program has declared for its streams, indexes and other [parts](super::parts).
+    pub(super) parts: Vec<Declaration>,
+    /// True if what is undeclared is refused, and not only reported.
+    pub(super) is_strict: bool,
     /// The names of the messages that [`local`](Self::local) has declared.
     pub(crate) local: Vec<&'static str>,
 }
 
 impl Shards {
-    /// Declares `count` shards, named `NAME-0`, `NAME-1` and so on. A hash spreads the keys among them. `count` can
-    /// never change.
+    /// Declares `count` shards, named `NAME-0`, `NAME-1` and so on. A hash spreads the keys among them. Another
+    /// `count` needs new journals, as in `docs/recipes/grow-to-shards.md`. The journal of a single shard may also go on
+    /// without shards, or as the first of a [`placed`](Self::placed) list.
     ///
     /// To find the shard number for a key, take the SHA-256 of the [key's text](StreamName::key), read its first 8
     /// bytes as a big-endian integer, and reduce that modulo `count`.
@@ -82,7 +91,8 @@ impl Shards {
         Self {
             placement: Arc::new(placement),
             keys: Vec::new(),
-            categories: Vec::new(),
+            parts: Vec::new(),
+            is_strict: false,
             local: Vec::new(),
         }
     }
@@ -96,14 +106,11 @@ impl Shards {
     ) -> Self {
         let key_of =
             move |message: &dyn Any| Some(StreamName::new("", &key(message.downcast_ref()?)));
-        self.keys.push(KeyedMessage { message: MessageType::of::<M>(), key_of: Arc::new(key_of) });
-        self
-    }
-
-    /// Declares that the key of each stream of `S` chooses its shard. On any other shard, a handler that loads that
-    /// stream or appends to it fails with `wrong-shard`.
-    pub fn streams<S: Stream>(mut self) -> Self {
-        self.categories.push(StreamName::of::<S>("").category().to_owned());
+        self.keys.push(KeyedMessage {
+            message: MessageType::of::<M>(),
+            key_of: Arc::new(key_of),
+            has_one_part: K::key_kind() != KeyKind::Unknown,
+        });
         self
     }
 
@@ -134,6 +141,11 @@ impl Shards {
     /// The messages that have a key.
     pub(crate) fn keyed(&self) -> impl Iterator<Item = MessageType> {
         self.keys.iter().map(|keyed| keyed.message)
+    }
+
+    /// True if no message has a key of several parts, such as `(tenant, number)`.
+    pub(super) fn all_keys_have_one_part(&self) -> bool {
+        self.keys.iter().all(|keyed| keyed.has_one_part)
     }
 
     pub(crate) fn has_key(&self, message: TypeId) -> bool {
@@ -168,7 +180,7 @@ impl Shards {
         };
         match self.keyed().find(is_declared_twice) {
             Some(message) => Err(format!("`{}` is declared twice; give it one key", message.name)),
-            None => Ok(()),
+            None => self.check_parts(),
         }
     }
 }

@@ -11,6 +11,7 @@
 //! | no identity             | another shard              | the identity is recorded, once shard 0 confirms it    |
 //! | an identity             | the same shard             | the node starts                                       |
 //! | that of a placed shard  | the same, in a longer list | the new identity is recorded                          |
+//! | that of an only shard   | no shard, or any shard 0   | as with no identity                                   |
 //! | an identity             | anything else              | the start fails                                       |
 //!
 //! A *placed* shard is one declared with `Shards::placed`, where a function of the program assigns the keys rather than
@@ -23,17 +24,17 @@ use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::{BoxFuture, Environment, timeout};
-use catga_journal::{Filter, Journal, Survives};
+use catga_journal::{Journal, Survives};
 use futures_util::future::join_all;
 
-use super::OwnShard;
+use super::{OwnShard, stored_streams};
 use crate::base::placement::ShardIdentity;
 use crate::calls::Calls;
 use crate::calls::description::Description;
 use crate::calls::origin;
 use crate::command::commit::Writes;
 use crate::command::handled;
-use crate::command::stored::{encode, read};
+use crate::command::stored::{FORMAT_OF_OWN_IDS, encode, encode_as, read};
 use crate::scheduler::conflicts::Conflicts;
 
 const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
@@ -50,12 +51,12 @@ pub(crate) const NEXT_ASKED: usize = 3;
 /// How long shard 0 waits at its first start for objections from the other shards.
 const OBJECTION_WAIT: Duration = Duration::from_secs(1);
 
+/// Ends each refusal whose remedy is a move of the data.
+pub(super) const TO_MOVE: &str =
+    "to move the data to new shards, follow docs/recipes/grow-to-shards.md";
+
 /// The environment variable by which an operator lets the named shard begin again without its data.
 const EMPTY_SHARD: &str = "CATGA_EMPTY_SHARD";
-
-/// At each start, this many events from the beginning of the journal are checked: their streams must still belong to
-/// this shard. The sample is enough to notice a changed placement function that reassigns many keys.
-const EVENTS_CHECKED: usize = 1000;
 
 /// The steps that a shard adds to the start of a node. They are behind a trait, so that a program without shards does
 /// not link their code.
@@ -73,7 +74,7 @@ fn key() -> StreamName {
 }
 
 /// Fails unless `journal` fits this node. `shard` is `None` if the node belongs to no shard. The journal must then not
-/// belong to a shard either.
+/// belong to one of several shards.
 pub(crate) async fn check(
     journal: &dyn Journal,
     shard: Option<&dyn ShardStart>,
@@ -82,32 +83,26 @@ pub(crate) async fn check(
         Some(shard) => shard.check(journal).await,
         // Skip the lookup if `time_ms` is `None`. Such a journal backend does not support the scheduler, and cannot
         // have an identity record.
-        None if journal.time_ms().is_some() && journal.record(&key()).await?.is_some() => {
-            Err(refused("this journal is a shard, and has only some keys; start it as that shard"))
-        }
-        None => Ok(()),
+        None if journal.time_ms().is_none() => Ok(()),
+        None => match read::<ShardIdentity>(journal, &key()).await? {
+            Some((_, former)) if !former.is_alone() => Err(refused(
+                "this journal is a shard, and has only some keys; start it as that shard",
+            )),
+            _ => Ok(()),
+        },
     }
 }
 
 impl ShardStart for OwnShard {
     fn check<'a>(&'a self, journal: &'a dyn Journal) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            if recorded_identity(self, journal).await?.is_none() {
-                check_no_unsharded_data(self, journal).await?;
+            let former = recorded_identity(self, journal).await?;
+            let was_alone = former.as_ref().is_some_and(|(_, former)| former.is_alone());
+            if former.is_none() || was_alone {
+                check_no_unsharded_data(self, journal, was_alone).await?;
             }
-
-            // An error of this read is ignored, since damage in old history must not stop a start.
-            let page = journal.page(Offset::ZERO, &Filter::All, EVENTS_CHECKED).await;
-            let Ok(page) = page else { return Ok(()) };
-            let mut streams = page.events.iter().map(|event| &event.meta.stream);
-            match streams.find(|stream| self.check_stream(stream).is_err()) {
-                Some(stream) => Err(refused(&format!(
-                    "this journal has the stream `{stream}`, whose key is not one of {}; no data moves, so each \
-                     stored key must keep its shard",
-                    self.identity()
-                ))),
-                None => Ok(()),
-            }
+            let has_list_changed = former.is_none_or(|(_, former)| former != self.identity());
+            stored_streams::check(self, journal, has_list_changed).await
         })
     }
 
@@ -120,14 +115,21 @@ impl ShardStart for OwnShard {
                 match &former {
                     Some((_, former)) if *former == own => return Ok(()),
                     // The list of shards has grown, which `recorded_identity` has allowed.
-                    Some(_) => {}
-                    None if self.number > 0 => confirm_with_first_shard(self, calls).await?,
-                    None => ask_for_objections(self, calls).await?,
+                    Some((_, former)) if !former.is_alone() => {}
+                    _ if self.number > 0 => confirm_with_first_shard(self, calls).await?,
+                    _ => ask_for_objections(self, calls).await?,
                 }
 
                 let mut writes = Writes::default();
                 writes.require(key(), former.map(|(offset, _)| offset));
-                writes.put(key(), encode(&own));
+                // An older build would repeat the work of subscribers with other ids. It cannot read an identity in
+                // this format, and so does not start on the journal.
+                let identity = if self.rule.found_own_ids(&calls.node, &mut writes) {
+                    encode_as(FORMAT_OF_OWN_IDS, &own)
+                } else {
+                    encode(&own)
+                };
+                writes.put(key(), identity);
                 if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
                     return Ok(());
                 }
@@ -147,16 +149,20 @@ async fn recorded_identity(
     match read::<ShardIdentity>(journal, &key()).await? {
         Some((_, former)) if !former.may_become(&own) => Err(refused(&format!(
             "this journal is {former}, and cannot start as {own}: no data moves, so its keys would be looked for \
-             in other journals"
+             in other journals; {TO_MOVE}"
         ))),
         found => Ok(found),
     }
 }
 
-/// Checks a journal without an identity, which may date from before the program had shards. Fails if it is to become a
-/// hashed shard, but has already run commands that now have a shard key. The hash would assign most of their stored
-/// data to other shards.
-async fn check_no_unsharded_data(shard: &OwnShard, journal: &dyn Journal) -> Result<(), Fault> {
+/// Checks a journal that may have all keys: it has no identity, or `was_alone` in its list. Fails if it is to become one
+/// of several hashed shards, but has already run commands that now have a shard key. The hash would assign most of their
+/// stored data to other shards.
+async fn check_no_unsharded_data(
+    shard: &OwnShard,
+    journal: &dyn Journal,
+    was_alone: bool,
+) -> Result<(), Fault> {
     // Two cases are fine: a placement function can assign all stored keys to this shard, and a single shard owns every
     // key anyway.
     if shard.shards.placement.function.is_some() || shard.others().next().is_none() {
@@ -165,11 +171,20 @@ async fn check_no_unsharded_data(shard: &OwnShard, journal: &dyn Journal) -> Res
     for message in shard.shards.keyed() {
         if journal.record(&handled::key(message.name)).await?.is_some() {
             return Err(refused(&format!(
-                "this journal has run `{}` without shards, and no data moves; use `Shards::placed` with a function \
-                 that leaves its keys here",
+                "this journal has run `{}` for all keys, and no data moves by itself; use `Shards::placed` with a \
+                 function that leaves its keys here, or, {TO_MOVE}",
                 message.name
             )));
         }
+    }
+
+    // An import or a renamed command leaves streams, but none of those records. A journal without an identity is not
+    // refused for undeclared streams, since earlier builds have started it.
+    if was_alone && let Some(stream) = stored_streams::find_undeclared(shard, journal)? {
+        return Err(refused(&format!(
+            "this journal has had all keys, and its stream `{stream}` may belong to another shard; declare its \
+             aggregate in the `Shards`, or, {TO_MOVE}"
+        )));
     }
     Ok(())
 }

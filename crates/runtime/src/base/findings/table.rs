@@ -270,6 +270,9 @@ findings! {
         /// [`Personal`](../reference/personal-data-rules.md#values-from-outside), which may be that of any person. For
         /// the program's code, it lasts until a restart.
         PersonalUnverified = "personal-unverified" (inbox), Day, "Personal data was read without a check";
+        /// A stream, an index, a singleton or the like exists on each shard, and the program has not
+        /// [declared](../guide/shards.md#what-belongs-where) where it belongs. The message has the declaration to write.
+        PlacementUndeclared = "placement-undeclared" (pub kind, name), Process, "The shards lack a declaration";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
         /// A command with `Some(None)` or a similar value has got a recorded answer, which may be that of the command
@@ -292,7 +295,7 @@ findings! {
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
         /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
-        /// A send, its saga or an inbox message was rejected as `Forbidden`. No caller gets that answer.
+        /// A send, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
         SendForbidden = "send-forbidden" (command), Day, "A send was forbidden";
         /// Two tenants or two commands use one [name of a send](../reference/schedule-rules.md#names-of-sends), or a
         /// name is written both as a tuple and as a text.

@@ -150,9 +150,9 @@ impl Attempts {
         has_time: impl Fn() -> bool,
     ) -> Next {
         match answer {
-            // `NotRepeated` means that the callee refuses to run the call again, since the handler takes no `Tx`. Only
-            // the node that began a job may run it again, for example after that node was killed and has restarted. So
-            // try a job a few more times: the next attempt may reach that node.
+            // `NotRepeated` means that an earlier attempt at a handler without a `Tx` may still run. Try a job a few
+            // more times: that attempt may be just ending, and a node of an earlier build also gives this answer for
+            // minutes after an attempt on another node.
             Ok(CallAnswer { said: Said::NotRepeated, .. })
                 if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
             {

@@ -43,7 +43,7 @@ pub(super) fn scoped_key(owner: Option<&str>, name: &str, key: String) -> Idempo
 }
 
 /// Splits the scope that [`scoped_key`] has made into the owner and the name of the command.
-pub(super) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
+pub(crate) fn owner_and_command(key: &IdempotencyKey) -> (&str, &str) {
     key.scope.rsplit_once('\n').unwrap_or_default()
 }
 

@@ -92,7 +92,7 @@ pub(crate) struct CatalogEntry {
     pub(crate) rejection: fn(&EncodedRejection) -> String,
     /// The code of an encoded rejection; `None` if it cannot be decoded.
     pub(crate) rejection_code: fn(&EncodedRejection) -> Option<&'static str>,
-    /// True if an encoded rejection is of the kind `Forbidden`.
+    /// True if an encoded rejection is of the kind `Forbidden` or `Unauthenticated`.
     pub(crate) is_forbidden: fn(&EncodedRejection) -> bool,
     /// Encodes a command from JSON that an operator has entered.
     pub(crate) from_json: fn(&str) -> Result<EncodedCommand, Fault>,

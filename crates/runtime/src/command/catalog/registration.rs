@@ -12,7 +12,7 @@ use bytes::Bytes;
 use catga_core::saga::{Driver, StepResult};
 use catga_core::{
     CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection, Envelope,
-    Fault, Format, Handle, Journalled, RejectionKind, Request, Reread, Slot, encoded,
+    Fault, Format, Handle, Journalled, Request, Reread, Slot, encoded,
 };
 
 use super::Catalog;
@@ -147,5 +147,5 @@ fn rejection_code<F: Format, E: DomainError>(encoded: &EncodedRejection) -> Opti
 }
 
 fn is_forbidden<F: Format, E: DomainError>(encoded: &EncodedRejection) -> bool {
-    encoded.decode::<F, E>().is_ok_and(|rejection| rejection.kind() == RejectionKind::Forbidden)
+    encoded.decode::<F, E>().is_ok_and(|rejection| rejection.kind().is_about_caller())
 }

@@ -7,8 +7,8 @@ use catga_core::{Context, Fault, Offset};
 use catga_engine::{Effect, RecordedAnswer, Verdict};
 use catga_journal::RecordedOutcome;
 
-use super::Committer;
 use super::writes::{Writes, changed_meanwhile};
+use super::{Committer, add_receipt};
 use crate::command::admission::AdmittedCommand;
 use crate::command::faults::invalid_effect;
 use crate::command::forward::{Target, effect_request, is_retried_at_leader};
@@ -27,6 +27,7 @@ impl Committer {
         let Writes { events, records, conditions } = writes;
         let mut effect = self.effect(call, context, RecordedAnswer::None, events, conditions);
         effect.records = records;
+        add_receipt(context, &mut effect);
         self.append(call, effect).await
     }
 
@@ -44,6 +45,7 @@ impl Committer {
         if let Some(code) = code {
             effect.records.push(RecordedOutcome::code_write(code));
         }
+        add_receipt(context, &mut effect);
         self.append(call, effect).await.map(drop)
     }
 

@@ -123,9 +123,11 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let call = &self.run.call;
         let context = self.run.context.clone();
         let source: Arc<dyn Source> = self.reader.clone();
-        let incarnation = self.run.path.commands.node.journal.incarnation();
-        Tx::new(call.id, incarnation, call.at, self.guard.offset, context, source)
+        let node = &self.run.path.commands.node;
+        let id_check = node.copied.of_shard.clone().map(|rule| rule.ids_of_commands());
+        Tx::new(call.id, node.journal.incarnation(), call.at, self.guard.offset, context, source)
             .with_id_key(Some(call.id_key))
+            .with_id_check(id_check)
     }
 
     /// Runs the handler inside its layers, and drops it at the deadline.

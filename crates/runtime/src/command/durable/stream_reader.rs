@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use catga_core::{
     AggregateSlice, AggregateState, AggregateType, AttemptId, Condition, EventIdentity, Fault,
-    IndexName, Offset, SnapshotCodec, Source, Staged, StagedPerson, StreamName, StreamSlice,
+    IndexName, Offset, SnapshotCodec, Source, Staged, StagedPerson, StreamKey, StreamName,
+    StreamSlice,
 };
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -269,6 +270,10 @@ impl Source for StreamReader {
 
     fn use_index(&self, index: IndexName) -> BoxFuture<'_, Result<Option<Condition>, Fault>> {
         self.streams.use_index(index)
+    }
+
+    fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        self.streams.admit_hashed(index, value)
     }
 
     fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {

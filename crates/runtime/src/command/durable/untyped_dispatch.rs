@@ -210,7 +210,7 @@ fn encode_for_peer(
         (Some(RecordedAnswer::Reply(payload)), _) => (false, payload),
         (Some(RecordedAnswer::Rejection(payload)), _) => (true, payload),
         (_, Err(Failure::Fault(fault))) => return Err(fault),
-        // A transient or `Forbidden` rejection is not recorded, so it has not been encoded yet.
+        // A rejection that is transient or about the caller is not recorded, so it has not been encoded yet.
         (_, Err(Failure::Domain(_))) => {
             (true, run.typed.encode_answer().map_err(|error| unreadable_answer(name, &error))?)
         }

@@ -25,8 +25,8 @@ use prost::{Message, Oneof};
 pub(super) use self::answer::{AnswerVersion, Completed, Failed, Field, NotLeader, Running};
 pub(super) use self::balanced::{Announced, Order, Ordered, VerdictKind};
 pub(crate) use self::balanced::{LeaderHead, OnConflict};
-pub(crate) use self::command::Placement;
 pub(super) use self::command::{Caller, Command, Id, Position, Trace};
+pub(crate) use self::command::{Placement, ReceiptRecord};
 pub(super) use self::member::{
     Question, QuestionResponse, Refusal, ReleaseResponse, SubscriberNames, WallClock,
 };

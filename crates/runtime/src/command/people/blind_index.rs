@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, IndexName, Person, StreamKey, StreamName, Tx, blind_index_id};
+use catga_core::{Fault, IndexName, Person, Source, StreamKey, StreamName, Tx, blind_index_id};
 
 use super::People;
 use super::keys::RecordedPerson;
@@ -73,7 +73,8 @@ impl BlindIndex {
     /// first.
     ///
     /// # Errors
-    /// When the node lacks the root key, or the index is [undeclared or renamed](crate::Builder::index).
+    /// When the node lacks the root key, or the index is [undeclared or renamed](crate::Builder::index). When
+    /// `value` belongs to [another shard](crate::Shards::index).
     ///
     /// # Cancel safety
     /// After dropping the future, the transaction records at most the name of the index.
@@ -82,6 +83,7 @@ impl BlindIndex {
         tx: &mut Tx,
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<String, Fault> {
+        tx.admit_hashed(self.name, &value)?;
         tx.use_index(IndexName::from(self).for_value(value)).await?;
         let key = tx.blind_index_key(self.name).await?;
         self.hash_with(&key, value)
@@ -102,6 +104,7 @@ impl BlindIndex {
     ) -> Result<Option<String>, Fault> {
         let running = people.0.get()?;
         let id = blind_index_id(self.name);
+        running.commands().streams.admit_hashed(self.name, &value)?;
         running.commands().indexes.admit(IndexName::from(self).for_value(value)).await?;
 
         let keys = &running.commands().people;

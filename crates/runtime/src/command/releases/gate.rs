@@ -95,8 +95,7 @@ impl ReleaseGate {
         is_reply: bool,
     ) -> Result<(), Fault> {
         if is_reply && self.node.copied.has_any() {
-            let faults =
-                tx.filter_map_events(|event| self.node.copied.check_own(&event.stream).err());
+            let faults = tx.filter_map_events(|event| self.node.copied.check_event(event).err());
             if let Some(fault) = faults.into_iter().next() {
                 return Err(fault);
             }
@@ -134,7 +133,7 @@ impl ReleaseGate {
 
     /// Waits until a subscriber may record `events`.
     pub(crate) async fn admit_delivered(&self, events: &[NewEvent]) -> Result<(), Fault> {
-        events.iter().try_for_each(|event| self.node.copied.check_own(&event.stream))?;
+        events.iter().try_for_each(|event| self.node.copied.check_event(event))?;
         self.admit_copied(events).await
     }
 
@@ -156,7 +155,7 @@ impl ReleaseGate {
 
     /// Waits until `event` may be published.
     pub(crate) async fn admit_published(&self, event: &NewEvent) -> Result<(), Fault> {
-        self.node.copied.check_own(&event.stream)?;
+        self.node.copied.check_event(event)?;
         if !self.releases.has_unregistered() {
             return Ok(());
         }

@@ -15,7 +15,7 @@ use std::mem::take;
 
 use catga_core::sorted::sort;
 use catga_core::{Fault, Offset, RecordedEvent};
-use catga_journal::{Filter, Journal};
+use catga_journal::{EventScan, Journal};
 use prost::Message;
 
 use super::cause::Cause;
@@ -238,8 +238,13 @@ async fn events_at(
         Some(offset) if offset > 0 => Offset(offset),
         _ => return Ok(Vec::new()),
     };
-    let mut events = journal.page(Offset(offset.0 - 1), &Filter::All, 1).await?.events;
-    // If that effect has no events, the page has those of a later effect.
+    // With an index, the scan reads only this effect. A page would search on if the effect has no events, through as
+    // many as 16,000 later effects for each send of a backlog.
+    let mut scan = EventScan::default();
+    scan.at = Offset(offset.0 - 1);
+    scan.index = Some(0);
+    let mut events = journal.scan(&mut scan, u32::MAX as usize).await?;
+    // A custom `Journal` may read a whole page nevertheless.
     events.retain(|event| event.meta.position.offset == offset);
     Ok(events)
 }

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use catga_core::{
     AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventIdentity, Fault,
-    FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamName, StreamSlice,
+    FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamKey, StreamName,
+    StreamSlice,
 };
 use catga_host::BoxFuture;
 
@@ -141,6 +142,10 @@ impl Source for Streams {
 
     fn use_index(&self, index: IndexName) -> BoxFuture<'_, Result<Option<Condition>, Fault>> {
         Box::pin(self.indexes.admit(index))
+    }
+
+    fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        self.node.copied.of_shard.as_ref().map_or(Ok(()), |rule| rule.admit_hashed(index, value))
     }
 
     fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {

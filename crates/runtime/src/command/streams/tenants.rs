@@ -25,6 +25,9 @@ use crate::{Finding, FindingCode};
 /// stream is slow.
 const STREAMS_MAX: usize = 65_536;
 
+/// The key prefix of the records that preserve the owners of streams.
+pub(crate) const OWNER_PREFIX: &str = "catga.agenda/tenant/";
+
 /// The tenant that began a stream; `None` if the call that began it had no tenant.
 type Owner = Option<Arc<str>>;
 
@@ -194,7 +197,7 @@ fn is_built_in(stream: &StreamName) -> bool {
 /// The key of the record that preserves the owner of `stream`. The record has the name of the tenant, or is empty if
 /// the stream belongs to no tenant.
 fn owner_key(stream: &StreamName) -> StreamName {
-    StreamName::from_stored(["catga.agenda/tenant/", stream.as_str()].concat())
+    StreamName::from_stored([OWNER_PREFIX, stream.as_str()].concat())
 }
 
 fn shared_stream_finding(category: &str) -> Finding {

@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::line::Line;
+use super::own_streams::Versions;
 use super::{QUESTION, no_portable_events, recording};
 use crate::node::NodeInner;
 use crate::node::call::appending::wait_until_folded;
@@ -57,6 +58,9 @@ pub(super) struct Batch {
     pub(super) after: Prefix,
     /// Each line, with the prefix of the input that ends with it. Nodes send each pair as a two-element JSON array.
     pub(super) lines: Vec<(Prefix, Line)>,
+    /// The leader refuses the batch, also one without lines, if one of these streams has another version.
+    #[serde(default, skip_serializing_if = "Versions::is_empty")]
+    pub(super) versions: Versions,
 }
 
 /// Says how far an import has come after a batch.
@@ -68,6 +72,9 @@ pub(super) struct Receipt {
     pub(super) offset: Offset,
     /// The maximum size of a batch, which is the leader's `limits.command_bytes`.
     pub(super) bytes_max: usize,
+    /// True if the journal is one of several shards, and so asks for [`Batch::versions`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) wants_versions: bool,
 }
 
 /// The leader's answer to another node. An error is the code and the message of a fault.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::LINES_MAX;
 use super::event_types::{EventJson, EventType};
+use super::left_behind::{Kind, LeftBehind, Tally};
 use super::line::{Line, LineBoundary};
 use super::{PortableEvents, located};
 use crate::{Events, HistoryCursor, Node};
@@ -39,6 +40,8 @@ pub struct ExportedPage {
     pub lines: String,
     /// The names of the events in this page's range that are not portable.
     left_out: Vec<String>,
+    /// The same events, counted. `None` if an earlier build has written the page.
+    pub(crate) left_behind: Option<Vec<LeftBehind>>,
     /// The cursor at which the next page begins; `None` after the last page.
     pub next: Option<String>,
     /// The cursor at which the export ends.
@@ -115,6 +118,13 @@ impl EventExport {
         (portable.export)(self).await
     }
 
+    /// Counts what the journal has besides the events of this export, such as open sagas and later events.
+    #[doc(hidden)]
+    pub async fn besides_events(&self) -> Result<Vec<LeftBehind>, Fault> {
+        let portable = PortableEvents::of(&self.node.0)?;
+        (portable.besides_events)(&self.node, self.before.map(HistoryCursor::position)).await
+    }
+
     /// True if a page has been read, and it had no cursor for a next page.
     fn is_finished(&self) -> bool {
         self.before.is_some() && self.after.is_none()
@@ -136,11 +146,13 @@ impl EventExport {
         let mut people = self.decrypts.then(|| Decryption::in_form(PersonalForm::WithPerson));
         let mut lines = String::new();
         let mut left_out = Vec::new();
+        let mut tally = Tally::default();
         for event in &page.events {
             let place = || format!("version {} of {}", event.meta.version, event.meta.stream);
             let event_types = PortableEvents::of(&self.node.0)?.types.of_event(event);
             if event_types.is_empty() && !is_internal(event) {
                 add_once(&mut left_out, &event.name);
+                tally.add_event(&event.meta.stream, &Kind::NOT_PORTABLE, &event.name);
             }
 
             // An event that a release has split into several types becomes several lines. If the event has a boundary,
@@ -161,7 +173,8 @@ impl EventExport {
         }
 
         let next = page.has_more.then(|| page.next.to_string());
-        Ok(ExportedPage { lines, left_out, next, before: before.to_string() })
+        let left_behind = Some(tally.into_list());
+        Ok(ExportedPage { lines, left_out, left_behind, next, before: before.to_string() })
     }
 
     /// Converts `event` to a line of the type `event_type`, without a boundary. With `people`, personal data is
@@ -200,7 +213,7 @@ impl EventExport {
 
 /// True for the runtime's own events, such as those of sagas, cursors and keys. An export leaves them out without
 /// reporting them. The claims of unique values are not internal, since they are data of the program.
-fn is_internal(event: &RecordedEvent) -> bool {
+pub(crate) fn is_internal(event: &RecordedEvent) -> bool {
     let built_in = event.meta.stream.category().strip_prefix("catga.");
     built_in.is_some_and(|category| category != "unique")
 }

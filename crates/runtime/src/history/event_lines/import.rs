@@ -6,7 +6,7 @@
 //! equals the recorded one, that run continues with event 5,001.
 
 use std::fmt::Display;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 use super::batch::{Batch, LINES_MAX, Prefix, Receipt, decode, encode};
 use super::line::Line;
+use super::own_streams::OwnStreams;
 use super::splitter::{Chunks, Splitter};
 use super::{ImportTarget, located, time};
 use crate::base::race::yield_now;
@@ -39,6 +40,7 @@ pub struct EventImport<'a> {
     batch: Batch,
     /// The input line number of each line in `batch`. Blank lines are counted too.
     line_numbers: Vec<u64>,
+    own_streams: OwnStreams,
 }
 
 /// How far an [`EventImport`] has come.
@@ -65,6 +67,7 @@ impl EventImport<'_> {
             progress: ImportProgress::default(),
             batch,
             line_numbers: Vec::new(),
+            own_streams: OwnStreams::default(),
         }
     }
 
@@ -78,8 +81,16 @@ impl EventImport<'_> {
         self,
         report: impl FnMut(ImportProgress) + Send + 'r,
     ) -> EventImport<'r> {
-        let Self { target, zone, progress, batch, line_numbers, .. } = self;
-        EventImport { target, zone, report: Box::new(report), progress, batch, line_numbers }
+        let Self { target, zone, progress, batch, line_numbers, own_streams, .. } = self;
+        EventImport {
+            target,
+            zone,
+            report: Box::new(report),
+            progress,
+            batch,
+            line_numbers,
+            own_streams,
+        }
     }
 
     /// Imports the lines of `reader`, in their order.
@@ -87,21 +98,22 @@ impl EventImport<'_> {
     /// # Errors
     /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
     /// recorded. The fault is `payload-mismatch` if the input does not begin with the events already imported under
-    /// this name.
+    /// this name, or if an export would append to a stream of a shard that has events from elsewhere.
     ///
     /// # Cancel safety
     /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.
     pub async fn read(self, reader: impl AsyncRead + Send) -> Result<ImportProgress, Fault> {
-        let mut reader = pin!(reader);
-        let mut buffer = vec![0; 64 << 10];
-        let chunks = stream::poll_fn(|cx| {
-            let mut buffer = ReadBuf::new(&mut buffer);
-            let read = ready!(reader.as_mut().poll_read(cx, &mut buffer));
-            // A read of no bytes is the end of the input.
-            let chunk = (!buffer.filled().is_empty()).then(|| buffer.filled().to_vec());
-            Poll::Ready(read.map(|()| chunk).transpose())
-        });
-        self.stream(chunks).await
+        self.run(chunks_of(pin!(reader))).await
+    }
+
+    /// Checks a whole export against the streams of a shard, and records nothing. Call it before [`read`](Self::read)
+    /// with the same input, since that checks only one batch at a time. Without shards, it does not read `reader`.
+    ///
+    /// # Errors
+    /// With `payload-mismatch`, if the import would append to a stream that has events from elsewhere. A bad line only
+    /// ends the check, and `read` reports it.
+    pub async fn check(&mut self, reader: impl AsyncRead + Send) -> Result<(), Fault> {
+        self.check_chunks(chunks_of(pin!(reader))).await
     }
 
     /// As [`read`](Self::read), for a stream of bytes such as an HTTP body. A chunk may end within a line.
@@ -114,12 +126,44 @@ impl EventImport<'_> {
         self.run(chunks).await
     }
 
+    async fn check_chunks(&mut self, chunks: Chunks<'_>) -> Result<(), Fault> {
+        let zone = self.zone.as_deref().map(parse_default_zone).transpose()?;
+        let Receipt { recorded, bytes_max, wants_versions, .. } = self.submit().await?;
+        let mut own_streams = OwnStreams::new(wants_versions);
+        let mut question =
+            Batch { name: self.batch.name.clone(), after: recorded, ..Batch::default() };
+        let mut input = Splitter::new(chunks, bytes_max / 2);
+        let mut events = 0;
+        let mut has_more = own_streams.is_checked;
+        while has_more {
+            let filled = self.fill_batch(&mut input, zone.as_ref(), bytes_max / 4).await;
+            self.line_numbers.clear();
+            let mut unrecorded = Vec::new();
+            for (_prefix, line) in self.batch.lines.drain(..) {
+                events += 1;
+                if events <= recorded.events {
+                    own_streams.count(&line);
+                } else {
+                    unrecorded.push(line);
+                }
+            }
+
+            question.versions = own_streams.versions(unrecorded.iter());
+            self.target.submit(encode(&question)).await?;
+            let is_export = unrecorded.iter().all(|line| line.stream.is_some());
+            has_more = filled == Ok(true) && is_export && own_streams.is_checked;
+            yield_now().await;
+        }
+        Ok(())
+    }
+
     async fn run(mut self, chunks: Chunks<'_>) -> Result<ImportProgress, Fault> {
         let zone = self.zone.as_deref().map(parse_default_zone).transpose()?;
 
         // The batch is still empty, so this only asks what earlier runs have recorded.
-        let Receipt { mut recorded, bytes_max, .. } = self.submit().await?;
+        let Receipt { mut recorded, bytes_max, wants_versions, .. } = self.submit().await?;
         let recorded_earlier = recorded.events;
+        self.own_streams = OwnStreams::new(wants_versions);
 
         // Keep each batch below the leader's limit. A line may take up to half of the limit, so stop filling a batch
         // once it exceeds a quarter: even with a longest last line, it then has only about three quarters.
@@ -190,6 +234,9 @@ impl EventImport<'_> {
     ) -> Result<Option<u64>, Fault> {
         let count =
             self.batch.lines.partition_point(|(prefix, _)| prefix.events <= recorded.events);
+        for (_prefix, line) in &self.batch.lines[..count] {
+            self.own_streams.count(line);
+        }
         let last_prefix = self.batch.lines.drain(..count).next_back().map(|(prefix, _)| prefix);
         let last_number = self.line_numbers.drain(..count).next_back();
         if let Some(prefix) = last_prefix
@@ -210,6 +257,8 @@ impl EventImport<'_> {
 
     /// Submits the current batch, and returns its receipt.
     async fn submit(&mut self) -> Result<Receipt, Fault> {
+        let lines = self.batch.lines.iter().map(|(_prefix, line)| line);
+        self.batch.versions = self.own_streams.versions(lines);
         let receipt = self.target.submit(encode(&self.batch)).await?;
         decode(&receipt)
     }
@@ -225,6 +274,18 @@ impl EventImport<'_> {
     }
 }
 
+fn chunks_of(mut reader: Pin<&mut (impl AsyncRead + Send)>) -> Chunks<'_> {
+    let mut buffer = vec![0; 64 << 10];
+    let chunks = stream::poll_fn(move |cx| {
+        let mut buffer = ReadBuf::new(&mut buffer);
+        let read = ready!(reader.as_mut().poll_read(cx, &mut buffer));
+        // A read of no bytes is the end of the input.
+        let chunk = (!buffer.filled().is_empty()).then(|| Bytes::copy_from_slice(buffer.filled()));
+        Poll::Ready(read.map(|()| chunk).map_err(|error| error.to_string()).transpose())
+    });
+    chunks.boxed()
+}
+
 /// Parses the argument of [`EventImport::zone`].
 fn parse_default_zone(name: &str) -> Result<TimeZone, Fault> {
     time::parse_zone(name)
@@ -233,6 +294,10 @@ fn parse_default_zone(name: &str) -> Result<TimeZone, Fault> {
 
 /// Adds the `number` of the line that has failed to `fault`, and advice on how to continue.
 fn in_line(number: u64, fault: &Fault) -> Fault {
+    // A stream with events from elsewhere may be that of any line, and no repeat helps.
+    if fault.code() == FaultCode::PayloadMismatch {
+        return fault.clone();
+    }
     let advice = "; earlier lines stay recorded, so repeat the import under the same name";
     located(&format!("line {number}"), fault, advice)
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::sorted::VecMap;
-use catga_core::{Decryption, Fault, Person, PersonalForm, person_record};
+use catga_core::{Decryption, Fault, Person, PersonalForm, add_shard_mark, person_record};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
@@ -99,12 +99,13 @@ impl BatchPeople {
             people.add(id, person);
         }
 
+        let own_shard = keys.shards.get().map_or(0, |shards| shards.own());
         let mut result = Ok(());
         visit_values(&mut json, &mut |id, value| {
             let encrypted = match self.0.get(id).and_then(Option::as_ref) {
                 Some(person) => cipher.encrypt(id, person.key(), &plain_bytes(&value["plain"])),
-                // The value of an erased person is dropped.
-                None => Ok(Bytes::new()),
+                // The value of an erased person is dropped. Its mark lets other shards ask this one for that person.
+                None => Ok(add_shard_mark(own_shard, Bytes::new())),
             };
             let mut hex = String::new();
             match encrypted {

@@ -17,6 +17,7 @@ use super::PortableEvents;
 use super::batch::{Batch, LINES_MAX, Prefix, Receipt, decode};
 use super::event_types::{EventType, EventTypes};
 use super::line::{Line, LineBoundary};
+use super::own_streams::{self, Versions};
 use super::personal::BatchPeople;
 use crate::base::context::{Feature, last_event};
 use crate::command::Commands;
@@ -37,6 +38,8 @@ const NAME_BYTES_MAX: usize = 200;
 struct Staging<'a> {
     commands: &'a Commands,
     types: &'a EventTypes,
+    /// The versions that the batch expects of its streams.
+    versions: &'a Versions,
     streams: VecMap<StreamName, StreamHead>,
     people: BatchPeople,
 }
@@ -65,7 +68,7 @@ struct StagedLine {
 /// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
 /// in its next batch, and gets the fault there. So a fault about a line is always about the batch's first line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
-    let Batch { name, after, lines } = decode(batch)?;
+    let Batch { name, after, lines, versions } = decode(batch)?;
     let commands = &*inner.commands;
     let node = &commands.node;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
@@ -81,49 +84,48 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
 
     let import_key = StreamName::new("catga.agenda", &("event-import", &name));
     let journal = node.current_journal().await?;
+    let shard = inner.applications.shard.as_ref();
+    let wants_versions = shard.is_some_and(|own| own.others().next().is_some());
     let receipt = |offset: Offset, recorded: Prefix| Receipt {
         recorded,
         offset,
         bytes_max: node.limits.command_bytes,
+        wants_versions,
     };
     let stored = read::<Prefix>(journal, &import_key).await?;
     let (stored_at, recorded) = stored.unwrap_or_default();
-    if lines.is_empty() || recorded != after {
+    if (lines.is_empty() && versions.is_empty()) || recorded != after {
         // The batch only asks for the progress, or does not continue the import, for example because it is a repeat.
         return Ok(receipt(stored_at, recorded));
     }
 
     commands.admission.throttle.wait_in_background(node).await;
-    let mut staging = Staging {
+    let staging = Staging {
         commands,
         types: &PortableEvents::of(inner)?.types,
+        versions: &versions,
         streams: VecMap::default(),
         people: BatchPeople::default(),
     };
-    let mut staged = Vec::new();
-    for (prefix, line) in lines.iter().take(LINES_MAX) {
-        match staging.stage(line).await {
-            Ok(mut staged_line) => {
-                staged_line.writes.put(import_key.clone(), encode(prefix));
-                staged.push(staged_line);
-            }
-            Err(fault) if staged.is_empty() => return Err(fault),
-            // The lines before the bad one are recorded first. The next batch gets the fault.
-            Err(_) => break,
+    let refusal = match staging.stage_all(&lines, &import_key).await {
+        Ok(staged) if staged.is_empty() => return Ok(receipt(stored_at, recorded)),
+        Ok(mut staged) => {
+            // Require that the progress record is still as it was read above. Only the first effect needs this
+            // condition, since each later effect commits only if its predecessor has.
+            staged[0].writes.require(import_key.clone(), stored.map(|(offset, _)| offset));
+            commit(commands, staged).await?;
+            Fault::new(FaultCode::Contention, "commands keep changing its stream")
         }
-    }
+        Err(fault) => fault,
+    };
 
-    // Require that the progress record is still as it was read above. Only the first effect needs this condition, since
-    // each later effect commits only if its predecessor has.
-    staged[0].writes.require(import_key.clone(), stored.map(|(offset, _)| offset));
-    commit(commands, staged).await?;
-
-    // The record shows how many effects have committed. If it is unchanged, even the first one has conflicted.
+    // The record shows how many effects have committed, perhaps of an earlier copy of this batch. If it is unchanged,
+    // even the first line was refused or has conflicted.
     match read::<Prefix>(journal, &import_key).await? {
         Some((offset, recorded)) if Some((offset, recorded)) != stored => {
             Ok(receipt(offset, recorded))
         }
-        _ => Err(Fault::new(FaultCode::Contention, "commands keep changing its stream")),
+        _ => Err(refusal),
     }
 }
 
@@ -150,6 +152,29 @@ async fn commit(commands: &Commands, mut staged: Vec<StagedLine>) -> Result<(), 
 }
 
 impl Staging<'_> {
+    /// Stages `lines` up to the first bad one. Each effect also writes the progress record `import_key`.
+    async fn stage_all(
+        mut self,
+        lines: &[(Prefix, Line)],
+        import_key: &StreamName,
+    ) -> Result<Vec<StagedLine>, Fault> {
+        own_streams::check_all(&*self.commands.node.journal, self.versions).await?;
+
+        let mut staged = Vec::new();
+        for (prefix, line) in lines.iter().take(LINES_MAX) {
+            match self.stage(line).await {
+                Ok(mut staged_line) => {
+                    staged_line.writes.put(import_key.clone(), encode(prefix));
+                    staged.push(staged_line);
+                }
+                Err(fault) if staged.is_empty() => return Err(fault),
+                // The lines before the bad one are recorded first. The next batch gets the fault.
+                Err(_) => break,
+            }
+        }
+        Ok(staged)
+    }
+
     /// Checks `line`, and builds the parts of its effect.
     async fn stage(&mut self, line: &Line) -> Result<StagedLine, Fault> {
         let Commands { node, people: keys, gate, .. } = self.commands;
@@ -235,8 +260,11 @@ impl Staging<'_> {
             Some(head) => head.clone(),
             None => {
                 let last = last_event(&*self.commands.node.journal, stream).await?;
+                let version = last.as_ref().map_or(0, |event| event.meta.version);
+                // A command may have written since the check of the whole batch.
+                own_streams::check(self.versions, stream, version)?;
                 StreamHead {
-                    version: last.as_ref().map_or(0, |event| event.meta.version),
+                    version,
                     has_ended: last.is_some_and(|event| event.boundary() == Some(Boundary::End)),
                     first_tenant: line.tenant.clone(),
                 }

@@ -7,13 +7,16 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{DeclaredContract, Dispatch, Format, Identity, Layer, Request, RequestVisitor};
+use catga_core::{
+    DeclaredContract, Dispatch, Format, Identity, Layer, Request, RequestVisitor, StreamName,
+};
 
 use super::Builder;
 use super::applications::dispatch_to;
 use super::assembly::Assembly;
 use crate::applications::shards::identity::NEXT_ASKED;
 use crate::applications::shards::people::ShardPeople;
+use crate::applications::shards::rule::Rule;
 use crate::applications::shards::{OwnShard, ShardDispatch, saga_search};
 use crate::applications::{ImportOptions, is_command};
 use crate::base::late::Late;
@@ -25,8 +28,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// handle the messages whose keys belong to this shard. Any other message goes to the shard of its key. An export
     /// must [offer](Export::trusted_shards) the same contract to the other shards.
     ///
-    /// The journal belongs to this shard for ever. The first start on that journal waits until shard 0 has confirmed
-    /// the list of shards, and fails after a minute without that confirmation.
+    /// Unless this is the only shard, the journal belongs to it for ever. The first start on that journal waits until
+    /// shard 0 has confirmed the list of shards, and fails after a minute without that confirmation.
     #[must_use]
     pub fn shard<C: DeclaredContract>(mut self, number: usize, import: Import<C>) -> Self {
         let options = import.options;
@@ -58,8 +61,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
                 jobs.scheduler.commands.people.shards.get_or_init(|| Box::new(people));
             }));
 
-            // Keeps the node from loading or appending to the streams of other shards.
-            assembly.copied.of_shard = Some(Box::new(move |stream| own.check_stream(stream)));
+            apply_rule(assembly, &own);
         }));
         self
     }
@@ -85,7 +87,49 @@ fn check_own_shard(
         return Err("a shard cannot copy from the others; let another application do that".into());
     }
 
-    Ok(OwnShard { shards, number, search: saga_search::search })
+    let rule = Arc::new(Rule::new(shards.clone(), number));
+    Ok(OwnShard { shards, number, rule, search: saga_search::search })
+}
+
+/// Applies the [`Rule`] of the shard to all that the builder knows, and lets the running node apply it to the rest.
+fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
+    let rule = own.rule.clone();
+    let wiring = &assembly.wiring;
+    let mut admissions = Vec::new();
+
+    for event in wiring.inventory.events.values().filter(|event| !event.is_ephemeral) {
+        let Some(category) = event.category else { continue };
+        // The streams of an imported event belong to its application, and each shard has copies of them.
+        if assembly.copied.source_of(StreamName::new(category, "").category()).is_none() {
+            admissions.push(rule.admit_category(category));
+        }
+    }
+    admissions.extend(wiring.indexes.iter().map(|index| rule.admit_index(*index)));
+    for indexer in &wiring.indexers.0 {
+        admissions.extend(indexer.index_names().iter().map(|name| rule.admit_list(name)));
+    }
+    assembly.singletons.retain(|singleton| {
+        rule.runs_singleton(&singleton.name).unwrap_or_else(|refusal| {
+            admissions.push(Err(refusal));
+            true
+        })
+    });
+
+    for refusal in admissions.into_iter().filter_map(Result::err) {
+        let fault = bad_shards(own.shards.name(), refusal.message().to_owned());
+        // Several events share one category.
+        if !assembly.wiring.faults.contains(&fault) {
+            assembly.wiring.faults.push(fault);
+        }
+    }
+
+    let running = rule.clone();
+    assembly.sagas.push(Box::new(move |_, jobs, _| {
+        running.journal.get_or_init(|| Arc::downgrade(&jobs.scheduler.commands.node.journal));
+    }));
+    assembly.copied.of_shard = Some(rule.clone());
+    assembly.catalog.shard_rule = Some(rule.clone());
+    assembly.checks.add(Arc::new(move || Some(rule.findings())));
 }
 
 /// Visits the contract of the shards on a node that belongs to one of them, and routes each message by its key.
@@ -231,7 +275,7 @@ fn check_local_work_is_declared(
         if request.handler != "import" && !is_declared(name) {
             let why = format!(
                 "`{name}` would run on whichever shard it reaches; add it to the contract with a key, or declare it \
-                 `.local::<…>()`"
+                 `.local::<…>()` if each shard is to run its own, also from a schedule or an inbox"
             );
             faults.push(bad_shards(shards.name(), why));
         }

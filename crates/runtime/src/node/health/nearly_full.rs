@@ -124,10 +124,18 @@ fn warning(level: &FillLevel) -> Option<String> {
              remove members that will not come back"
         }
         "sends" => "commands that send others are rejected: raise `limits.sends`",
+        "sends waiting for callees" | "sagas waiting for callees" => {
+            "further jobs make attempts, each of which costs an effect: bring the slow or dead \
+             application back"
+        }
         "leases" => "further leases are refused: drop those that are not needed any more",
         "connections" => {
             "new clients get status 503: let clients reuse their connections, or raise the limits \
              of connections and open files"
+        }
+        "concurrent requests" => {
+            "further requests get status 503: look for slow handlers, add nodes, or raise \
+             `Routes::concurrent_requests`"
         }
         "links" | "connections of peers" => "no other node can connect to this one",
         "ids below marks" => {

@@ -31,7 +31,7 @@ impl Machine {
         run.must_advance_again
             || run.signals.is_unread
             || self.awaits_attempts()
-            || self.attempts.runnable(run, function).next().is_some()
+            || self.has_local_attempt_due()
             || (run.saga.history.has_remote_steps
                 && self.remote_calls.due(run, function).next().is_some())
     }

@@ -90,7 +90,7 @@ impl Run {
     pub(super) fn step_kind_of(&self, request: &StepRequest) -> Result<StepKind, String> {
         // The events of a stream that belongs to another shard never reach this journal.
         if let Action::Event(matcher) = &request.action {
-            let checked = self.scheduler.node.copied.check_shard(&matcher.stream);
+            let checked = self.scheduler.node.copied.admit_on_shard(&matcher.stream);
             checked.map_err(|fault| format!("the wait cannot end here: {}", fault.message()))?;
         }
         let Action::Command(command) = &request.action else {

@@ -269,6 +269,7 @@ impl Run {
                     digest: request.digest,
                     parent: Some(saga.id.job().to_owned()),
                     id_salt: saga.history.began.id_salt,
+                    id_shard: saga.history.began.id_shard,
                     ..inherited
                 };
                 let mut child = Instance::begin(commands, child_id, start);

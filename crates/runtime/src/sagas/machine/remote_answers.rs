@@ -41,10 +41,11 @@ impl Machine {
         let Some(job) = purpose.job(&self.run, step).cloned() else { return Ok(()) };
 
         let (result, settlement) = match answer {
-            Ok(JobAnswer::Recorded { result, is_external, at, got }) => {
+            Ok(JobAnswer::Recorded { result, is_external, at, saga_begun, got }) => {
                 // A handler without a `Tx` may have had an effect, whatever its result is.
                 let has_run = is_external || matches!(result, StepResult::Reply(_));
-                let settlement = Settlement::new(has_run, purpose.is_compensation);
+                let mut settlement = Settlement::new(has_run, purpose.is_compensation);
+                settlement.saga_begun = saga_begun;
                 (Some(result), settlement.answered_by(&job, at, is_external).with(got))
             }
             Ok(JobAnswer::Withdrawn(got)) => {

@@ -13,25 +13,32 @@
 //!
 //! A *withdrawal* makes the callee promise never to run the command, or else return the answer that it has recorded.
 //! [`remote_answers`](super::remote_answers) records how an attempt has ended.
+//!
+//! No attempt is started while its callee is away, unless the step has its own `Retry`. The attempt stays due.
 
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Position;
 use catga_core::saga::StepResult;
 use catga_core::sorted::{VecMap, VecSet};
+use catga_core::{Position, payload_hash};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use super::attempts::PARALLEL_MAX;
+use super::retry_policy::policy_of;
 use super::run::Run;
 use crate::base::job_error::JobError;
+use crate::calls::receipt::Receipt;
 use crate::calls::{JobAnswer, JobCall, RemoteJob};
 use crate::command::sends::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::sagas::replay::function::Function;
+use crate::scheduler::gate::{Callee, Need};
+use crate::scheduler::runner::Runner;
 
 /// How one attempt in another application has ended.
 pub(super) type RemoteResult = Result<JobAnswer, JobError>;
@@ -53,10 +60,22 @@ pub(super) struct RemoteCalls {
     /// The steps whose withdrawal this machine has tried. A step's first withdrawal is sent at once, even if a later
     /// retry time is recorded, since that time may belong to the failed call and not to the withdrawal.
     tried_withdrawals: VecSet<u32>,
+    /// The callees for which [`start`](Self::start) has last left out a due attempt.
+    pub(super) away: Vec<Callee>,
+}
+
+/// The other applications that a saga waits for.
+pub(crate) struct AwaitedCallees {
+    /// The callees of the running attempts.
+    pub(crate) called: Vec<Callee>,
+    /// The callees of the due attempts that cannot start.
+    pub(crate) away: Vec<Callee>,
 }
 
 struct RunningCall {
     purpose: Purpose,
+    /// `None` if this release does not import the application. The attempt then ends at once.
+    callee: Option<Callee>,
     future: BoxFuture<'static, RemoteResult>,
 }
 
@@ -89,16 +108,31 @@ impl RemoteCalls {
         self.ended.pop_first()
     }
 
-    /// The steps for which a first attempt or a retry is due, as far as [`PARALLEL_MAX`] allows.
+    /// True if an attempt waits to be recorded.
+    pub(super) fn has_ended(&self) -> bool {
+        !self.ended.is_empty()
+    }
+
+    /// The applications that the attempts wait for; `None` if there are none, or an attempt is about to end.
+    pub(super) fn callees(&self) -> Option<AwaitedCallees> {
+        let mut called = Vec::new();
+        for call in self.running.values() {
+            add_once(&mut called, call.callee.as_ref()?);
+        }
+        if called.is_empty() && self.away.is_empty() {
+            return None;
+        }
+        Some(AwaitedCallees { called, away: self.away.clone() })
+    }
+
+    /// The steps for which a first attempt or a retry is due.
     pub(super) fn due(&self, run: &Run, function: Option<&Function>) -> impl Iterator<Item = u32> {
         let history = &run.saga.history;
         let compensation =
             if history.has_remote_steps { history.next_compensation() } else { None };
         let compensated_step = compensation.map(|(step, _)| step);
         let candidates = compensated_step.into_iter().chain(history.unsettled.iter().copied());
-
-        let free_slots = PARALLEL_MAX.saturating_sub(self.running.len());
-        candidates.filter(move |step| self.is_due(run, function, *step)).take(free_slots)
+        candidates.filter(move |step| self.is_due(run, function, *step))
     }
 
     fn is_due(&self, run: &Run, function: Option<&Function>, step: u32) -> bool {
@@ -123,10 +157,38 @@ impl RemoteCalls {
         self.running.retain(|step, call| Purpose::of(run, *step) == Some(call.purpose));
     }
 
-    /// Starts the attempts that are due. Returns true if the saga's function may have been polled for that.
-    pub(super) fn start(&mut self, run: &mut Run, mut function: Option<&mut Function>) -> bool {
+    /// Starts the attempts that are due, as far as [`PARALLEL_MAX`] allows. Returns true if the saga's function may have
+    /// been polled for that.
+    pub(super) fn start(
+        &mut self,
+        run: &mut Run,
+        mut function: Option<&mut Function>,
+        runner: &Runner,
+    ) -> bool {
+        let free_slots = PARALLEL_MAX.saturating_sub(self.running.len());
+        let mut startable = Vec::new();
+        let mut left_out = Vec::new();
+        let mut away = Vec::new();
+        for step in self.due(run, function.as_deref()) {
+            if startable.len() == free_slots {
+                break;
+            }
+            match callee_of(run, function.as_deref(), step) {
+                Some(callee) if runner.is_away(&callee) => {
+                    add_once(&mut away, &callee);
+                    left_out.push(step);
+                }
+                callee => startable.push((step, callee)),
+            }
+        }
+        self.away = away;
+        // Begin the time limit of a queued step that is left out, or the step would never time out.
+        for step in left_out {
+            run.dequeue(step, function.as_deref());
+        }
+
         let mut has_polled_function = false;
-        for step in self.due(run, function.as_deref()).collect::<Vec<_>>() {
+        for (step, callee) in startable {
             let Some(purpose) = Purpose::of(run, step) else { continue };
 
             // Skip the step if the function no longer awaits it, as after it has lost a `select`. `due` only knows that
@@ -143,7 +205,7 @@ impl RemoteCalls {
             }
 
             if let Some(future) = new_attempt(run, function.as_deref(), step, purpose) {
-                self.running.insert(step, RunningCall { purpose, future });
+                self.running.insert(step, RunningCall { purpose, callee, future });
             }
         }
         has_polled_function
@@ -198,6 +260,26 @@ impl Purpose {
     }
 }
 
+fn add_once(callees: &mut Vec<Callee>, callee: &Callee) {
+    if !callees.contains(callee) {
+        callees.push(callee.clone());
+    }
+}
+
+/// The application that the next attempt at `step` calls.
+fn callee_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Callee> {
+    let purpose = Purpose::of(run, step)?;
+    let has_own_retry = purpose.is_step_call() && policy_of(run, function, step).is_some();
+    let need = if has_own_retry { Need::Nothing } else { Need::Readiness };
+    run.sagas.calls.links.callee(&purpose.job(run, step)?.application, need)
+}
+
+/// What is left of the `within` of `step`, if it has one.
+pub(super) fn time_left(run: &Run, step: u32) -> Option<Duration> {
+    let due_ms = run.now.wall_at(run.step(step).plan.due?).as_millis();
+    Some(Duration::from_millis(due_ms.saturating_sub(run.now.wall.as_millis())))
+}
+
 /// Creates the future of one attempt at `step`. `None` if the step has no job or no command for `purpose`.
 fn new_attempt(
     run: &Run,
@@ -219,6 +301,7 @@ fn new_attempt(
             is_external: false,
             got: GotEvents::default(),
             at: Position::default(),
+            saga_begun: None,
         }))));
     }
 
@@ -232,7 +315,17 @@ fn new_attempt(
     };
 
     let origin = run.saga.origin_as(step, run.step(step).identity, is_compensation);
+    let receipt = Receipt {
+        name: run.saga.id.job().to_owned(),
+        command: job.command.clone(),
+        step: Some(step),
+        is_compensation,
+        run: run.saga.history.began.run,
+        origin: payload_hash(origin.as_bytes()),
+        ..Receipt::default()
+    };
     let call = JobCall {
+        receipt,
         cause: purpose.is_step_call().then(|| run.saga.cause_of_job(step, &job)),
         job,
         origin,
@@ -241,6 +334,8 @@ fn new_attempt(
         is_withdrawal,
         waits_for_saga: true,
         saga_key: None,
+        time_limit: if purpose.is_step_call() { time_left(run, step) } else { None },
+        has_expired: false,
     };
     Some(Box::pin(async move { call.attempt(&calls).await }))
 }

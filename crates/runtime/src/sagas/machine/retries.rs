@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use catga_core::FaultCode;
 
-use super::remote_calls::Purpose;
+use super::remote_calls::{Purpose, time_left};
 use super::run::Run;
 use super::{Machine, retry_policy, streaks};
 use crate::base::job_error::{JobError, JobErrorKind};
@@ -157,11 +157,9 @@ impl Run {
         }
 
         // Near the step's time limit the wait gets shorter, so that the last attempts still get an answer in time.
-        if let Some(due) = self.step(step).plan.due
+        if let Some(left) = time_left(self, step)
             && purpose.is_step_call()
         {
-            let due_ms = self.now.wall_at(due).as_millis();
-            let left = Duration::from_millis(due_ms.saturating_sub(self.now.wall.as_millis()));
             wait = pause_before_timeout(wait, left);
         }
 

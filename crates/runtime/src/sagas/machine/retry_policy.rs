@@ -41,7 +41,7 @@ pub(super) fn apply(
 }
 
 /// The policy of an open step. `None` once the run has an outcome, since a compensation has no policy.
-fn policy_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
+pub(super) fn policy_of(run: &Run, function: Option<&Function>, step: u32) -> Option<Retry> {
     if run.saga.history.outcome.is_some() {
         return None;
     }

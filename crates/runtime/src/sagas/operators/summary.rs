@@ -16,7 +16,7 @@ use crate::command::sends::ids::{SagaParts, saga_parts};
 use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
 
 /// The command, the key and the principal that identify a saga.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[non_exhaustive]
 pub struct SagaName {
     /// The name of the saga's command.

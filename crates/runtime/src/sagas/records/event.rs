@@ -16,10 +16,11 @@ pub(crate) use self::plan::{Plan, StepKind};
 use super::note::Note;
 use super::remote_step::Settlement;
 pub(crate) use super::stored_result::{ResultKind, StoredResult};
+use crate::base::placement::HashedShard;
 use crate::calls::RemoteJob;
 use crate::command::sends::Cause;
 use crate::command::stored::{
-    FORMAT_OF_SALTS, StoredCommand, StoredContext, decode, encode, encode_as,
+    FORMAT_OF_OWN_IDS, FORMAT_OF_SALTS, StoredCommand, StoredContext, decode, encode, encode_as,
 };
 
 /// The name of the first event of a run.
@@ -180,6 +181,9 @@ pub(crate) struct RunStart {
     /// it.
     #[prost(fixed64, tag = "12")]
     pub(crate) id_salt: u64,
+    /// If set, `saga.id` draws each id until it belongs to this shard. Later runs and children inherit it.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) id_shard: Option<HashedShard>,
 }
 
 /// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.
@@ -223,16 +227,22 @@ impl SagaEvent {
     /// Encodes the event for the journal.
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let change = self.change.as_ref().expect("a new event has a change");
-        // A start with a salt gets a format that older builds refuse to read. They would otherwise ignore the salt, and
-        // repeat the steps with other ids.
-        let has_salt = matches!(change, SagaChange::Began(start) if start.id_salt != 0);
+        // A start with a salt or a shard for its ids gets a format that older builds refuse to read. They would
+        // otherwise ignore that field, and repeat the steps with other ids.
+        let payload = match change {
+            SagaChange::Began(start) if start.id_shard.is_some() => {
+                encode_as(FORMAT_OF_OWN_IDS, self)
+            }
+            SagaChange::Began(start) if start.id_salt != 0 => encode_as(FORMAT_OF_SALTS, self),
+            _ => encode(self),
+        };
 
         NewEvent {
             stream: stream.clone(),
             name: change.event_name().into(),
             schema: 1,
             tags: Vec::new(),
-            payload: if has_salt { encode_as(FORMAT_OF_SALTS, self) } else { encode(self) },
+            payload,
         }
     }
 }

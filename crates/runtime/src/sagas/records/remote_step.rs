@@ -13,7 +13,7 @@
 //! A compensation also has `Called` and `Settled` events. If the callee rejects it, or the saga withdraws the call, the
 //! next attempt records a new `Called` and uses a new idempotency key.
 //!
-//! [`lost`] finds the steps whose effects a callee has lost in a restore.
+//! [`lost`] finds the steps whose effects a callee has lost in a restore, and those that this application has lost.
 
 mod lost;
 
@@ -22,7 +22,7 @@ use catga_core::{Offset, Position, Timestamp};
 use prost::Message;
 
 pub use self::lost::LostStep;
-pub(crate) use self::lost::lost_steps;
+pub(crate) use self::lost::{FoundStep, has_called, last_answer, lost_steps};
 use crate::calls::RemoteJob;
 use crate::command::sends::GotEvents;
 
@@ -51,6 +51,9 @@ pub(crate) struct Settlement {
     /// If the command has begun a saga in the callee, the events that the callee's saga has received.
     #[prost(message, optional, boxed, tag = "8")]
     pub(crate) got: Option<Box<GotEvents>>,
+    /// If the command has begun a saga in the callee, the offset of that saga's first effect there.
+    #[prost(uint64, optional, tag = "9")]
+    pub(crate) saga_begun: Option<u64>,
 }
 
 impl Settlement {

@@ -25,7 +25,7 @@ const LOG_TARGET: &str = "catga_runtime::jobs::saga::unawaited";
 pub(crate) enum Failed {
     /// The saga has answered with a fault other than `saga-cancelled`.
     ByFault,
-    /// The saga has answered with a rejection of the kind *forbidden*.
+    /// The saga has answered with a rejection of the kind `Forbidden` or `Unauthenticated`.
     Forbidden,
     /// The saga was **failing** when its deadline passed: it was retrying a step, or was paused.
     UntilDeadline,

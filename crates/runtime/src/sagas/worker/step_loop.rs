@@ -14,6 +14,7 @@ use catga_core::{CatchPanic, Fault, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 
+use super::callees::Next;
 use super::{LONG_REPLAY_STEPS, StopReason, Worker};
 use crate::base::race::{unless, yield_now};
 use crate::base::supervisor::{Attempt, Interrupted};
@@ -25,11 +26,14 @@ use crate::sagas::start::local_start::AnswerWithOffset;
 /// How long a waiting saga keeps its worker if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// How often a saga that has other attempts running checks whether a callee is still away.
+const AWAY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Why [`Worker::run_steps`] has returned.
 enum Halt {
     /// The saga waits for a wake-up, an alarm or an operator.
     Waiting,
-    /// The saga has ended, or the node drains.
+    /// The saga has ended or is parked, or the node drains.
     Finished,
 }
 
@@ -62,6 +66,8 @@ impl Worker<'_> {
     async fn run_steps(&mut self, mut supervised: Attempt) -> Result<Halt, StopReason> {
         let scheduler = self.scheduler;
         let event_waits = self.event_waits;
+        let runner = self.runner;
+        let mailbox = self.mailbox;
 
         loop {
             let pointers = self.mailbox.take();
@@ -83,7 +89,7 @@ impl Worker<'_> {
 
             if machine.run.saga.has_changes() {
                 if Failpoint::StepBeforePlan.is_active() {
-                    machine.start_attempts();
+                    machine.start_attempts(runner);
                 }
                 self.call_hook(Moment::BeforeEffect).await?;
                 self.commit().await?;
@@ -108,14 +114,20 @@ impl Worker<'_> {
                 yield_now().await;
             } else if !machine.run.saga.record.is_running() {
                 return Ok(Halt::Waiting);
+            } else if !is_draining && mailbox.is_at_callee() && machine.has_local_attempt_due() {
+                Box::pin(self.leave_callee()).await;
             } else if !is_draining
-                && let Some(TxCommand { step, command }) = machine.start_attempts()
+                && let Some(TxCommand { step, command }) = machine.start_attempts(runner)
             {
                 self.call_hook(Moment::BeforeEffect).await?;
                 self.run_tx_command(step, &command, &mut supervised).await?;
                 self.call_hook(Moment::AfterEffect).await?;
             } else {
-                self.wait_for_attempts(&mut supervised).await;
+                match self.choose_slot() {
+                    Next::AwaitAttempts => self.wait_for_attempts(&mut supervised).await,
+                    Next::Advance => yield_now().await,
+                    Next::End => return Ok(Halt::Finished),
+                }
             }
         }
     }
@@ -185,7 +197,10 @@ impl Worker<'_> {
             self.machine.lock().watch_attempts(&self.mailbox.work);
             supervised.set_resting(true);
 
-            let times = self.machine.lock().next_due_times();
+            let mut times = self.machine.lock().next_due_times();
+            if self.machine.lock().has_callee_away() {
+                times.push(self.scheduler.now().after(AWAY_CHECK_INTERVAL));
+            }
             let mut sleeps: Vec<_> =
                 times.iter().map(|time| Box::pin(time.wait(commands))).collect();
             poll_fn(|cx| {

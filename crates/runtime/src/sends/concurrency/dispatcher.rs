@@ -21,6 +21,7 @@ use crate::scheduler::pointer::{nonce_of, parse};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::slots::{Slot, Slots};
 use crate::scheduler::time::{Clock, Now, Time};
+use crate::scheduler::workers::LimitGuard;
 use crate::sends::job::QUEUE;
 
 /// The most sends of one command that count against their limits at once.
@@ -35,6 +36,10 @@ pub(super) struct Dispatcher {
     lanes: Mutex<Lanes>,
     /// Notified when an entry is added to the lanes, and when a send ends.
     changed: Notify,
+    /// The sends that [`try_start`](Self::try_start) has started, and whose end nothing awaits yet.
+    resumed: Mutex<Vec<(Entry, oneshot::Receiver<()>)>>,
+    /// Notified when a send is added to `resumed`.
+    resumed_added: Notify,
     /// The most entries that may wait in the lanes.
     waiting_max: usize,
     /// How far the wall clock was ahead of the journal time when the dispatcher was created.
@@ -48,6 +53,8 @@ impl Dispatcher {
             command: command.to_owned(),
             lanes: Mutex::default(),
             changed: Notify::new(),
+            resumed: Mutex::default(),
+            resumed_added: Notify::new(),
             // Twice the limit of sends, since the lanes also have entries for sends that were replaced or removed:
             // their pointers stay in the journal until they are due and handled.
             waiting_max: commands.node.limits.sends.saturating_mul(2),
@@ -67,15 +74,44 @@ impl Dispatcher {
         if lanes.waiting() >= self.waiting_max {
             return false;
         }
-        if let Some(parsed) = parse(key.as_str())
-            && let Some(nonce) = nonce_of(key.as_str())
-        {
-            let order = parsed.due_ms + self.shift_ms(clock);
-            let Limit { lane, most } = limit;
-            lanes.add(Entry { lane, can_wait: !is_urgent, order, nonce, clock, most });
+        if let Some(entry) = self.entry(clock, key, limit, is_urgent) {
+            lanes.add(entry);
             self.changed.notify_one();
         }
         true
+    }
+
+    /// Counts the due pointer `key` against its limit until the guard is dropped. Returns `None` if there is no room.
+    pub(super) fn try_start(
+        &self,
+        clock: Clock,
+        key: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> Option<LimitGuard> {
+        let entry = self.entry(clock, key, limit, is_urgent)?;
+        let mut lanes = self.lanes.lock();
+        if lanes.running() >= RUNNING_MAX || !lanes.try_start(entry) {
+            return None;
+        }
+        let (limit_guard, handled) = oneshot::channel();
+        self.resumed.lock().push((entry, handled));
+        self.resumed_added.notify_one();
+        Some(limit_guard)
+    }
+
+    /// The entry for the pointer `key`; `None` if that key is malformed.
+    fn entry(
+        &self,
+        clock: Clock,
+        key: &StreamName,
+        limit: Limit,
+        is_urgent: bool,
+    ) -> Option<Entry> {
+        let order = parse(key.as_str())?.due_ms + self.shift_ms(clock);
+        let nonce = nonce_of(key.as_str())?;
+        let Limit { lane, most } = limit;
+        Some(Entry { lane, can_wait: !is_urgent, order, nonce, clock, most })
     }
 
     /// Starts sends whenever a lane has room and a slot is free. Runs until the node shuts down.
@@ -93,6 +129,7 @@ impl Dispatcher {
             self.lanes.lock().start(entry);
             running.push(Box::pin(self.run_entry(runner, work, entry, None)));
         }
+        running.push(Box::pin(self.await_resumed(runner, work)));
 
         loop {
             // Wait for a slot, and poll the running sends meanwhile. `drive` never returns, so `slot` is `Some`.
@@ -107,6 +144,20 @@ impl Dispatcher {
                 slot = slots.try_take();
             }
             limited.room_freed.notify_waiters();
+        }
+    }
+
+    /// Makes room in a lane whenever a send from [`try_start`](Self::try_start) has ended. Never returns.
+    async fn await_resumed(&self, runner: &Arc<Runner>, work: &Work) -> Result<(), Fault> {
+        let mut running = Tasks::new();
+        loop {
+            for (entry, handled) in self.resumed.lock().drain(..) {
+                running.push(Box::pin(async move {
+                    let _ = handled.await;
+                    self.run_entry(runner, work, entry, None).await
+                }));
+            }
+            unless(drive(&mut running), self.resumed_added.notified()).await;
         }
     }
 
@@ -129,7 +180,7 @@ impl Dispatcher {
 
     /// Runs the send of `entry`, waits for the end of its saga if it begins one, and then makes room in its lane.
     ///
-    /// `slot` is `None` if the send has run before this dispatcher existed, so that only its saga is left to wait for.
+    /// `slot` is `None` if the send has run already, so that only its saga is left to wait for.
     async fn run_entry(
         &self,
         runner: &Arc<Runner>,

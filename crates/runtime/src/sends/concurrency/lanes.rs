@@ -108,6 +108,17 @@ impl Lanes {
         Some(entry)
     }
 
+    /// Starts `entry` out of turn. Returns false if it is running already, or its lane is at its limit.
+    pub(super) fn try_start(&mut self, entry: Entry) -> bool {
+        let running = self.lanes.get(&entry.lane).map_or(0, |lane| lane.running);
+        let has_room = running < entry.most && !self.running.contains_key(&entry);
+        if has_room {
+            self.waiting.remove(&entry);
+            self.start(entry);
+        }
+        has_room
+    }
+
     /// Counts `entry` against the limit of its lane, without checking that limit.
     pub(super) fn start(&mut self, entry: Entry) {
         self.running.insert(entry, false);

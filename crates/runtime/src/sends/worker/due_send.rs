@@ -62,6 +62,9 @@ impl DueSend<'_> {
         let watch = texts.watch();
         let rejection = match self.attempt().await {
             Ok(rejection) => rejection,
+            Err(error) if error.own == Some(OwnError::Expired) => {
+                return Box::pin(self.drop_expired()).await;
+            }
             Err(error) => {
                 let error = error.cleaned(texts, watch);
                 return Box::pin(self.record_failure(&error, occurrence)).await;

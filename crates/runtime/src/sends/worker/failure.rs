@@ -27,6 +27,7 @@ use crate::command::stored::derived_key;
 use crate::scheduler::Scheduler;
 use crate::scheduler::failures::{OUTAGE_WAIT, UnderPolicy};
 use crate::scheduler::time::Now;
+use crate::sends::policy::has_passed;
 use crate::sends::schedules::Occurrence;
 use crate::sends::stored::StoredSend;
 
@@ -89,26 +90,23 @@ impl DueSend<'_> {
 
     /// Drops the send if it has expired. Returns false if it has not.
     pub(super) async fn drop_if_expired(&self) -> Result<bool, Fault> {
-        let commands = &self.scheduler.commands;
-        let Some(expiry) = self.send.record.expiry() else { return Ok(false) };
-        if Now::of(commands).wall.as_millis() < expiry.ms {
-            return Ok(false);
+        let has_expired = has_passed(&self.scheduler.commands, self.send.record.expiry()).await;
+        if has_expired {
+            self.drop_expired().await?;
         }
-        // A wall clock that is wrong must not drop sends, so the other members confirm it, as for a date.
-        if !Now::of(commands).has_reached(expiry) {
-            commands.clock.confirm_wall().await;
-            if !Now::of(commands).has_reached(expiry) {
-                return Ok(false);
-            }
-        }
+        Ok(has_expired)
+    }
 
+    /// Removes the send, and reports it as expired.
+    pub(super) async fn drop_expired(&self) -> Result<(), Fault> {
+        let commands = &self.scheduler.commands;
         let mut writes = self.removal.clone();
         writes.append(self.ending_by_expiry().await?);
         if commands.committer.commit_writes(writes, &self.context).await?.is_some() {
             commands.sends.add(-1);
             AttemptReport::new(self.sends, self.name, &self.send.record, &self.context).expired();
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Counts the failure against the send's own policy.

@@ -67,8 +67,18 @@ impl DueSend<'_> {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let calls = &self.sends.calls;
-                let answer = Box::pin(remote::attempt(calls, record, job, command, context)).await;
-                uncommitted = Some(removal.clone());
+                let mut writes = removal.clone();
+                let answer = Box::pin(remote::attempt(
+                    calls,
+                    self.name,
+                    record,
+                    job,
+                    command,
+                    context,
+                    &mut writes,
+                ))
+                .await;
+                uncommitted = Some(writes);
                 answer
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
@@ -179,6 +189,7 @@ fn final_answer(attempted: AttemptResult) -> Result<Option<StepResult>, JobError
     match attempted {
         Ok(StepResult::Fault(fault)) => Err(JobError::new(JobErrorKind::Permanent, fault.into())),
         Ok(answer) => Ok(Some(answer)),
+        Err(error) if error.own == Some(OwnError::Expired) => Err(error),
         // A permanent `Err` here means that the handler has done its work, so the send must not run again.
         Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
         Err(error) => Err(error),

@@ -102,7 +102,7 @@ impl Subscriptions {
 
 /// The progress of a subscriber that has no cursor in the journal. The cursor comes from the subscriber's status, which
 /// does not say where the subscriber began.
-fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
+pub(super) fn progress_from_status(subscription: &Subscription) -> SubscriberProgress {
     let mut progress = SubscriberProgress::beginning(Offset::ZERO);
     progress.cursor = Cursor::at(subscription.status.lock().cursor);
     progress.coverage.began = None;

@@ -20,7 +20,7 @@ pub(crate) struct Method {
     /// The names under which events of this type are stored.
     pub(crate) events: &'static [&'static str],
     /// The option `imported_events`.
-    takes_imported: bool,
+    pub(crate) takes_imported: bool,
     /// The option `past_name`: the earlier subscriber whose cursor this method continues from. `None` if the option is
     /// missing or equals the current name.
     pub(crate) past_name: Option<&'static str>,

@@ -98,6 +98,7 @@ async fn handle_with_tx(
     subscription.catch_up(commands, work, wanted, rerun.had_tags).await?;
 
     let id_key = commands.secrets.for_delivery(event.meta.position.offset).await?;
+    let id_check = commands.node.ids_of_delivery(event.meta.position.offset).await?;
     let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
     // Give the `Tx` the subscriber name and the journal incarnation that the event's first attempt had. It derives its
@@ -105,7 +106,9 @@ async fn handle_with_tx(
     let mut original = event.meta.clone();
     let origin = owner.origin(event);
     original.position.incarnation = origin.incarnation;
-    let mut tx = Tx::for_delivery(origin.name, &original, guard.offset, source).with_id_key(id_key);
+    let mut tx = Tx::for_delivery(origin.name, &original, guard.offset, source)
+        .with_id_key(id_key)
+        .with_id_check(id_check);
 
     let delivery = target.deliver(event, origin, attempt, Some(&mut tx));
     let delivery = subscription.attempt(commands, work, event, attempt, delivery);

@@ -241,6 +241,12 @@ impl NodeIndexer for Indexer {
         self.definition.indexing.name
     }
 
+    fn index_names(&self) -> Vec<String> {
+        let category = self.definition.category;
+        let methods = self.definition.indexing.methods.iter();
+        methods.map(|method| format!("{category}.{}", method.name)).collect()
+    }
+
     fn store_in(&self, dir: &NamedFiles) {
         self.dir.get_or_init(|| dir.clone());
     }

@@ -111,11 +111,17 @@ impl Sum {
     }
 }
 
-struct Accounts(View<Sum>);
+struct Accounts {
+    sum: View<Sum>,
+    shards: Shards,
+}
 
 #[service]
 impl Accounts {
     async fn transfer(&self, cmd: Transfer, saga: &Saga) -> Answer<(), Refused> {
+        // Each replay, on any node and after any fault, must draw a key of the saga's shard.
+        let receipt: Uuid = saga.id("receipt");
+        assert_eq!(self.shards.number_of(&receipt), self.shards.number_of(&cmd.from));
         transfer(cmd, saga).await
     }
 
@@ -141,7 +147,7 @@ impl Accounts {
     }
 
     async fn total(&self, _query: Total) -> Answer<i64> {
-        Ok(self.0.read(|sum| sum.0)?)
+        Ok(self.sum.read(|sum| sum.0)?)
     }
 }
 
@@ -199,7 +205,8 @@ pub(in crate::applications) fn program(builder: Builder, plug: Plug, count: usiz
         .key(|it: &Transfer| it.from)
         .key(|it: &Post| it.event().account)
         .key(|it: &Deliver| it.0.event().account)
-        .streams::<Account>();
+        .streams::<Account>()
+        .strict();
     let import = Import::sharded(shards.clone(), |_| plug.clone()).contract::<AccountsApi>();
     match plug.1 {
         Application::Shard(number) => {
@@ -210,7 +217,7 @@ pub(in crate::applications) fn program(builder: Builder, plug: Plug, count: usiz
                 .trusted_caller(Application::Teller.name())
                 .trusted_caller(Application::StaleTeller.name())
                 .caller(Application::Report.name());
-            let builder = builder.service(|wiring| Accounts(wiring.projection()));
+            let builder = builder.service(|wiring| Accounts { sum: wiring.projection(), shards });
             builder.shard(number, import).export(export.over(plug))
         }
         Application::Report => builder.import(import.events::<(Posted,)>()),

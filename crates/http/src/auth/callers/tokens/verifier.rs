@@ -14,7 +14,7 @@ use super::key_store::KeyStore;
 use super::{Tokens, kind};
 use crate::auth::access::AccessError;
 use crate::auth::callers::selection::Selection;
-use crate::auth::callers::{Found, Tenants, Throttle, Verifier, bearer};
+use crate::auth::callers::{CredentialPlace, Found, Tenants, Throttle, Verifier, bearer};
 
 pub(super) struct TokenVerifier {
     host: Arc<dyn Host>,
@@ -114,6 +114,10 @@ impl Verifier for TokenVerifier {
             .bearer_format("JWT")
             .description(Some(format!("A token of {issuer} for the audience `{audience}`")));
         ("tokens", SecurityScheme::Http(scheme.build()))
+    }
+
+    fn place(&self) -> CredentialPlace {
+        CredentialPlace::Authorization
     }
 
     fn tenants(&self) -> Tenants {

@@ -5,6 +5,7 @@
 //! | [`description`] | the exported messages, and the origin of this journal  | every caller                 |
 //! | [`page`]        | the next events to copy                                | every caller                 |
 //! | [`event_use`]   | the events that a moved module reads and records here  | every caller                 |
+//! | [`lost_query`]  | what this journal knows of its jobs, after a restore   | every caller                 |
 //! | [`decryption`]  | the plain text of a personal value                     | an export with `.people()`   |
 //! | [`saga_search`] | the saga with an idempotency key                       | other shards of this program |
 //! | [`people`]      | the key or the erasure of a person                     | other shards of this program |
@@ -16,6 +17,7 @@ use catga_journal::Survives;
 use super::Audience;
 use crate::applications::copies::page;
 use crate::applications::exports::exported::for_caller;
+use crate::applications::imports::lost_jobs::query as lost_query;
 use crate::applications::module_move::event_use;
 use crate::applications::shards::{people, saga_search};
 use crate::calls::description::{self, Description, EventDescription};
@@ -42,6 +44,10 @@ impl Audience {
             }
             saga_search::NAME if self.is_other_shard(caller) => {
                 saga_search::answer(sagas, body).await
+            }
+            lost_query::NAME => {
+                let is_of_shard = self.is_other_shard(caller);
+                Box::pin(lost_query::answer(calls, caller, is_of_shard, body)).await
             }
             page::NAME => self.source.answer(&calls.scheduler, caller, body).await,
             event_use::NAME => self.event_watch.answer(calls, &body).await,

@@ -15,9 +15,10 @@ use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
 
 use super::CalleeJob;
-use super::recorded::{answer_not_visible, claim_key};
+use super::recorded::answer_not_visible;
 use crate::applications::exports::running_jobs::RunningJobs;
 use crate::base::race::unless;
+use crate::base::retry_hints::text::TIMED_OUT;
 use crate::base::supervisor::Interrupted;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::command::admission::job_keys::JobMark;
@@ -58,13 +59,6 @@ impl HandlerKind {
     }
 }
 
-impl EndedAttempt {
-    /// True if the journal has the answer.
-    pub(super) fn is_recorded(&self) -> bool {
-        self.answer.as_ref().is_ok_and(|answer| answer.recorded_at.is_some())
-    }
-}
-
 impl CalleeJob<'_> {
     /// Runs the handler, and records its answer if that is final.
     pub(super) async fn attempt(
@@ -100,15 +94,24 @@ impl CalleeJob<'_> {
     async fn run_handler(&self, payload: &[u8], handler: HandlerKind) -> CallAnswer {
         let node = self.node;
         let mut context = self.context.clone();
-        // The caller's deadline limits only the wait for a saga. Any other handler runs under this node's own time
-        // limits. If it finishes after the caller has stopped waiting, a later request gets the answer.
-        context.deadline = if handler.is_supervised() { None } else { Some(self.time_left()) };
+        // The caller's deadline limits only the wait for a saga. Any other handler has the limits that it would have
+        // within one application. If it finishes after the caller has stopped waiting, a later request gets the answer.
+        let time_limit = self.headers.time_limit;
+        let is_send = !self.headers.waits_for_saga;
+        context.deadline = match handler {
+            HandlerKind::Other => Some(self.time_left()),
+            HandlerKind::Durable if is_send => time_limit,
+            HandlerKind::Durable | HandlerKind::Plain => None,
+        };
         let run = pin!(self.message.run(node, payload, context, self.headers));
 
         if handler == HandlerKind::Plain {
-            let limit = node.context.limits.attempt_timeout;
+            let limit = time_limit.unwrap_or(node.context.limits.attempt_timeout);
             let timed_out = |_| {
-                let why = Interrupted::TimedOut(limit).to_string();
+                let why = match time_limit {
+                    Some(_) => format!("{TIMED_OUT} {limit:?} (the limit of the send or the step)"),
+                    None => Interrupted::TimedOut(limit).to_string(),
+                };
                 Fault::internal(why).with_outcome(Outcome::Unknown).into()
             };
             return timeout(&*node.context.host, limit, run).await.unwrap_or_else(timed_out);
@@ -147,10 +150,9 @@ impl CalleeJob<'_> {
                 self.record(JobMark::Answered, RecordedAnswer::Reply(reply)).await
             }
             Said::Rejection(error) if self.is_final(&error) => {
-                let name = self.message.message.name;
                 let rejection = RecordedAnswer::Rejection(error.payload);
                 let code = error.code.as_deref();
-                claim_key(self.node, name, self.key(), JobMark::Answered, rejection, code).await?;
+                self.claim_key(JobMark::Answered, rejection, code).await?;
                 self.recorded_answer().await?.ok_or_else(answer_not_visible)
             }
             Said::Fault(fault) if fault.is_permanent() => {

@@ -15,7 +15,6 @@ use crate::applications::exports::exported::for_caller;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
 use crate::command::sends::GotEvents;
-use crate::node::NodeInner;
 use crate::sagas::JoinedSaga;
 
 /// What the journal has under one key of a job.
@@ -24,8 +23,8 @@ enum Recorded {
     Answer(Said, Offset),
     /// A handler without a `Tx` may have run. Its answer is recorded under the job's *second key*, `KEY/answer`.
     HandlerBegun,
-    /// The saga of the job has begun. Its answer is in the stream of that saga.
-    SagaBegun,
+    /// The saga of the job has begun, in the effect at this offset. Its answer is in the stream of that saga.
+    SagaBegun(Offset),
 }
 
 impl CalleeJob<'_> {
@@ -36,8 +35,27 @@ impl CalleeJob<'_> {
         mark: JobMark,
         answer: RecordedAnswer,
     ) -> Result<CallAnswer, Fault> {
-        claim_key(self.node, self.message.message.name, self.key(), mark, answer, None).await?;
+        self.claim_key(mark, answer, None).await?;
         self.recorded_answer().await?.ok_or_else(answer_not_visible)
+    }
+
+    /// Records that a handler without a `Tx` begins. Returns false if another request has written under the key first.
+    pub(super) async fn record_begin(&self) -> Result<bool, Fault> {
+        let node = &self.node.context;
+        let name = self.message.message.name;
+        // Nodes of earlier builds read this text, and leave the job alone for the time of one attempt. The line break
+        // keeps them from taking the name for their own, as after a rollback of this node.
+        let end = if node.peers.is_some() { "\n" } else { "" };
+        let note = format!("{} {}{end}", node.host.wall_ms(), node.name);
+        let answer = RecordedAnswer::Reply(note.clone().into());
+        self.claim_key(JobMark::HandlerBegun, answer, None).await?;
+
+        let key = job_key(name, self.key());
+        let Some((offset, _)) = node.journal.recorded(MessageId::default(), Some(&key)).await?
+        else {
+            return Ok(false);
+        };
+        Ok(node.outcome(offset).await?.payload == note)
     }
 
     /// The answer of the job, as far as this node has applied the journal; `None` if the job has no answer yet.
@@ -52,8 +70,9 @@ impl CalleeJob<'_> {
                 Some(Recorded::Answer(said, offset)) => {
                     return self.answer_at(said, offset).map(Some);
                 }
-                Some(Recorded::SagaBegun) => {
-                    return self.join_saga().await?.ok_or_else(answer_not_visible).map(Some);
+                Some(Recorded::SagaBegun(offset)) => {
+                    let answer = self.join_saga().await?.ok_or_else(answer_not_visible)?;
+                    return Ok(Some(CallAnswer { saga_begun: Some(offset.0), ..answer }));
                 }
                 Some(Recorded::HandlerBegun) => {
                     self.context.key = Some(format!("{}/answer", self.key()).into());
@@ -79,7 +98,7 @@ impl CalleeJob<'_> {
             Ok(matches!(lookup, Lookup::Known { .. }))
         };
         if has_mark(JobMark::SagaBegun)? {
-            return Ok(Some(Recorded::SagaBegun));
+            return Ok(Some(Recorded::SagaBegun(offset)));
         }
         if has_mark(JobMark::HandlerBegun)? {
             return Ok(Some(Recorded::HandlerBegun));
@@ -157,34 +176,37 @@ impl CalleeJob<'_> {
             ..CallAnswer::unrecorded(said)
         })
     }
-}
 
-/// Tries to commit an effect with `mark` and `answer` under `key`. If the answer is a rejection, `code` is its code.
-///
-/// Returns once this node has applied an effect with `key`. That effect may come from another request.
-pub(super) async fn claim_key(
-    node: &NodeInner,
-    command: &str,
-    key: &str,
-    mark: JobMark,
-    answer: RecordedAnswer,
-    code: Option<&str>,
-) -> Result<(), Fault> {
-    let commands = &node.commands;
-    let mut context = NO_CONTEXT.clone();
-    context.key = Some(key.into());
-    context.key_owner = Some(OWNER.into());
-    context.key_retention = Some(KEY_RETENTION);
-
-    let mut call = commands.admission.admit(command, &[], mark.hashes(), &context).await?;
-    match commands.committer.append_answer(&mut call, answer, code, &context).await {
-        // A different effect has taken the key first. Wait until this node has applied that effect.
-        Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
-            commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
+    /// Tries to commit an effect with `mark` and `answer` under the current key. If the answer is a rejection, `code` is its code.
+    ///
+    /// Returns once this node has applied an effect with that key. That effect may come from another request.
+    pub(super) async fn claim_key(
+        &self,
+        mark: JobMark,
+        answer: RecordedAnswer,
+        code: Option<&str>,
+    ) -> Result<(), Fault> {
+        let commands = &self.node.commands;
+        let command = self.message.message.name;
+        let mut context = NO_CONTEXT.clone();
+        context.key = Some(self.key().into());
+        context.key_owner = Some(OWNER.into());
+        context.key_retention = Some(KEY_RETENTION);
+        // The other marks say that no handler has run, or follow this one.
+        if mark == JobMark::HandlerBegun {
+            context.receipt.clone_from(&self.context.receipt);
         }
-        // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
-        Err(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
-        appended => appended,
+
+        let mut call = commands.admission.admit(command, &[], mark.hashes(), &context).await?;
+        match commands.committer.append_answer(&mut call, answer, code, &context).await {
+            // A different effect has taken the key first. Wait until this node has applied that effect.
+            Err(fault) if fault.code() == FaultCode::PayloadMismatch => {
+                commands.node.confirmed_head(commands.node.limits.deadline).await.map(drop)
+            }
+            // Do not pass `expired` on: the caller would conclude that the job itself has expired. Make it ask again.
+            Err(fault) if fault.code() == FaultCode::Expired => Err(answer_not_visible()),
+            appended => appended,
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //! The author checks that older nodes can read the events, finds the *cause* (the event or command that has led to this
 //! call), encodes the answer, and checks the queues of streams and tags.
 
-use catga_core::{Failure, Fault, FaultCode, Offset, RejectionKind, Staged, StreamName, Tx};
+use catga_core::{Failure, Fault, FaultCode, Offset, Staged, StreamName, Tx};
 use catga_engine::RecordedAnswer;
 
 use super::{CommandAttempt, Unanswered};
@@ -105,7 +105,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
     /// encoded answer cannot be read back, since a retry could not get it.
     ///
     /// A `Forbidden` rejection depends on the grants of the caller, which may change, so normally it is not recorded.
-    /// It is recorded for a send or a step: a job has no grants, and would keep retrying after an unrecorded answer.
+    /// Nor is `Unauthenticated`: a retry with the right password counts as the same command, and must succeed.
+    /// Both are recorded for a send or a step: a job has no grants, and would keep retrying after an unrecorded answer.
     fn encode_answer(&mut self) -> Result<usize, Unproposed> {
         let run = &*self.attempt.run;
         let encode =
@@ -113,7 +114,7 @@ impl Author for CommandAuthor<'_, '_, '_> {
         self.recorded = match self.answer {
             Ok(()) => RecordedAnswer::Reply(encode()?),
             Err(Failure::Domain(rejection))
-                if rejection.kind == RejectionKind::Forbidden && run.call.joined.is_none() =>
+                if rejection.kind.is_about_caller() && run.call.joined.is_none() =>
             {
                 return Err(Unproposed::UnrecordedAnswer);
             }

@@ -12,7 +12,7 @@ use catga_journal::RecordedOutcome;
 use super::author::{CommandAuthor, Unproposed};
 use crate::command::admission::job_keys::is_job;
 use crate::command::admission::with_order;
-use crate::command::commit::{JoinedJob, Proposal, Writes};
+use crate::command::commit::{JoinedJob, Proposal, Writes, add_receipt};
 use crate::command::durable::run::Run;
 use crate::command::effect::Draft;
 use crate::command::sends::PassedCause;
@@ -41,6 +41,7 @@ impl CommandAuthor<'_, '_, '_> {
         let mut effect =
             commands.committer.effect(&run.call, run.context, answer, events, conditions);
         effect.records = records;
+        add_receipt(run.context, &mut effect);
         path.handled.add_to(&commands.node, path.name, &mut effect);
         effect.digest = with_order(effect.digest, self.attempt.order);
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, HashKey, MessageId, Timestamp};
+use catga_core::{Context, HashKey, MessageId, ReceiptRecord, StreamName, Timestamp};
 
 use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::forward::wire::{
@@ -124,6 +124,9 @@ impl OutgoingCommand<'_> {
             version: self.version.version,
             build: self.version.build,
             cause: self.cause,
+            receipt: context.receipt.as_deref().map(|ReceiptRecord { key, value }| {
+                Box::new(wire::ReceiptRecord { key: key.to_string(), value: value.clone() })
+            }),
         };
 
         // The newer protocol is demanded only where needed, so that older builds can still run all other commands.
@@ -165,6 +168,10 @@ impl ForwardedCommand {
         context.trace_state = text(command.trace_state);
         context.deadline = Some(remaining);
         context.after = command.after.map(Into::into);
+        context.receipt = command.receipt.map(|receipt| {
+            let key = StreamName::from_stored(receipt.key);
+            Arc::new(ReceiptRecord { key, value: receipt.value })
+        });
 
         let hashes = match (command.payload_hash, command.digest) {
             (Some(exact), Some(digest)) => Some(PayloadHashes { exact, digest }),

@@ -83,6 +83,18 @@ pub(crate) struct Command {
     /// place of `payload_hash` and `digest`. Set only once all members support this field.
     #[prost(message, optional, tag = "29")]
     pub(crate) keyed_hashes: Option<PayloadHashes>,
+    /// Set if the command is a send or a step of another application. An older build records the command without it.
+    #[prost(message, optional, boxed, tag = "30")]
+    pub(crate) receipt: Option<Box<ReceiptRecord>>,
+}
+
+/// A [`ReceiptRecord`](catga_core::ReceiptRecord).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReceiptRecord {
+    #[prost(string, tag = "1")]
+    pub(crate) key: String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) value: Bytes,
 }
 
 /// Why the sender chose the receiver of a command.

@@ -224,6 +224,7 @@ impl<'a> Caller<'a> {
 
         let began = RunStart {
             id_salt: commands.saga_salt.get(&*commands.node.journal).await?,
+            id_shard: commands.node.shard_of_saga_ids().await?,
             input: command.into(),
             context: StoredContext::new(self.context, call.id),
             digest: input.digest,

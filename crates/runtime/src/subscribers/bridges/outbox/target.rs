@@ -41,6 +41,11 @@ impl OutboxTarget {
         Self { outbox, people, monitor: BridgeMonitor::default() }
     }
 
+    /// The option `imported_events`.
+    pub(crate) fn publishes_imported(&self) -> bool {
+        self.outbox.publishes_imported
+    }
+
     /// The handle through which the outbox reports its progress and its outages to the supervisor.
     pub(super) fn work(&self, supervisor: &Arc<Supervisor>) -> Work {
         self.monitor.lane(supervisor, WorkKind::Outbox, self.outbox.name).work

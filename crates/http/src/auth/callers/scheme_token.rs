@@ -1,0 +1,96 @@
+//! Takes the token from `Authorization: SCHEME token`, and asks a function of the program whose it is.
+
+use axum::http::request::Parts;
+use catga_host::BoxFuture;
+use catga_runtime::Node;
+use utoipa::openapi::security::{ApiKey, ApiKeyValue, Http, HttpAuthScheme, SecurityScheme};
+
+use super::authenticator::run_authenticator;
+use super::selection::Selection;
+use super::{
+    AuthenticationError, CredentialPlace, Found, Principal, Tenants, Throttle, Verifier, token_of,
+};
+use crate::auth::access::AccessError;
+
+/// The function of the program that returns the caller of a token.
+pub(super) type CheckToken = Box<
+    dyn Fn(Node, String) -> BoxFuture<'static, Result<Principal, AuthenticationError>>
+        + Send
+        + Sync,
+>;
+
+pub(super) struct SchemeVerifier {
+    node: Node,
+    scheme: &'static str,
+    expected: String,
+    check: CheckToken,
+}
+
+impl SchemeVerifier {
+    /// # Errors
+    /// When no client could send `scheme`.
+    pub(super) fn start(
+        node: &Node,
+        scheme: &'static str,
+        check: CheckToken,
+    ) -> Result<Self, String> {
+        // The characters of a token in RFC 9110, 5.6.2.
+        let is_allowed =
+            |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+        if scheme.is_empty() || !scheme.bytes().all(is_allowed) {
+            return Err(format!(
+                "the scheme {scheme:?} of `Authentication::token` must be one word, such as \"Bearer\" or \"Token\""
+            ));
+        }
+        let expected = format!("a token of this service as `Authorization: {scheme} …`");
+        Ok(Self { node: node.clone(), scheme, expected, check })
+    }
+}
+
+impl Verifier for SchemeVerifier {
+    fn verify<'a>(
+        &'a self,
+        request: &'a Parts,
+        throttle: Throttle<'a>,
+    ) -> BoxFuture<'a, Result<Found, AccessError>> {
+        Box::pin(async move {
+            let Some(token) = token_of(self.scheme, &request.headers) else {
+                return Ok(Found::Nothing);
+            };
+            throttle()?;
+            let caller =
+                async { (self.check)(self.node.clone(), token.to_owned()).await.map(Some) };
+            run_authenticator(&**self.node.host(), caller).await
+        })
+    }
+
+    fn expected(&self) -> &str {
+        &self.expected
+    }
+
+    fn selection(&self) -> Option<Selection> {
+        Some(Selection { rules: self.scheme.to_ascii_lowercase(), ..Selection::default() })
+    }
+
+    fn scheme(&self) -> (&'static str, SecurityScheme) {
+        let Some(scheme) = self.own_scheme() else {
+            return ("callers", SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)));
+        };
+        // The type `http` is meant for registered schemes. With a key, Swagger UI can send any other.
+        let description = format!("The word `{scheme}`, a space, and the token");
+        let header = ApiKeyValue::with_description("Authorization", &description);
+        ("callers", SecurityScheme::ApiKey(ApiKey::Header(header)))
+    }
+
+    fn own_scheme(&self) -> Option<&'static str> {
+        (!self.scheme.eq_ignore_ascii_case("Bearer")).then_some(self.scheme)
+    }
+
+    fn place(&self) -> CredentialPlace {
+        CredentialPlace::Authorization
+    }
+
+    fn tenants(&self) -> Tenants {
+        Tenants::Unknown
+    }
+}

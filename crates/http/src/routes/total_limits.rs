@@ -1,0 +1,40 @@
+//! The options of routes that limit all clients of a node together.
+
+use super::Routes;
+use crate::Rate;
+
+impl Routes {
+    /// Limits the requests of all clients together. Further requests get 429 with `Retry-After`. Each node counts
+    /// independently.
+    ///
+    /// A request does not count if its credential or its caller's own [`rate`](Self::rate) refuses it. Set that rate
+    /// too, or one client can use up the total.
+    ///
+    /// Built-in routes, operators and the calls of [other applications](Self::exports) are not limited.
+    ///
+    /// ```
+    /// use catga_http::{Rate, Routes};
+    ///
+    /// let routes = Routes::new("Shop").rate(Rate::per_second(20)).total_rate(Rate::per_second(1000));
+    /// ```
+    pub fn total_rate(mut self, rate: Rate) -> Self {
+        self.access.rates.total = Some(rate);
+        self
+    }
+
+    /// Limits the requests that a node works on at once: messages, events, the routes of [`merge`](Self::merge) and the
+    /// [`fallback`](Self::fallback). Further requests get 503 with `Retry-After`, and are not executed.
+    ///
+    /// A request does not count while it waits for its own body. An event stream or a long poll counts only until it
+    /// begins to wait. An axum handler counts until it returns.
+    ///
+    /// Built-in routes, operators and the calls of [other applications](Self::exports) are not limited.
+    ///
+    /// ```
+    /// let routes = catga_http::Routes::new("Shop").concurrent_requests(500);
+    /// ```
+    pub fn concurrent_requests(mut self, most: usize) -> Self {
+        self.access.concurrent_requests = Some(most);
+        self
+    }
+}

@@ -1,0 +1,323 @@
+//! Applies the one rule of shards: each [part](super::parts) of a program is placed by a key, or declared as one for
+//! each shard.
+//!
+//! | the part is                 | on the shard of its key | on another shard |
+//! |-----------------------------|-------------------------|------------------|
+//! | placed by a key             | admitted                | `wrong-shard`    |
+//! | one for each shard          | admitted                | admitted         |
+//! | undeclared                  | reported                | reported         |
+//! | undeclared, and `strict`    | refused                 | refused          |
+//!
+//! The builder knows some parts, such as singletons, so the start reports those. It cannot know which streams a handler
+//! loads or which tags it requires, so those are reported at their first use. A single shard has all keys, and so
+//! reports and refuses nothing as undeclared.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
+
+use catga_core::{
+    Condition, Fault, FaultCode, IdCheck, IndexName, Staged, StagedSend, StreamKey, StreamName, Tag,
+};
+use catga_engine::{FIRST_ENGINE_VERSION, JOURNAL_SECRET};
+use catga_host::BoxFuture;
+use catga_journal::Journal;
+use parking_lot::Mutex;
+
+use super::Shards;
+use super::first_parts::PlacedBy;
+use super::parts::{KeyOfStream, Kind, Part};
+use crate::base::context::NodeContext;
+use crate::base::placement::HashedShard;
+use crate::base::shard_rule::{OwnIds, ShardRule};
+use crate::command::commit::Writes;
+use crate::command::stored::{encode, read};
+use crate::{Finding, FindingCode, MemberState, MemberStatus};
+
+const LOG_TARGET: &str = "catga_runtime::applications::shards::rule";
+
+/// The key of the record that a journal has if its sagas and subscribers draw their [own ids](OwnIds).
+const OWN_IDS: &str = "catga.agenda/own-ids";
+
+/// At most this many leases are reported, and as many tags. A program may compute their names.
+const COMPUTED_NAMES_MAX: usize = 16;
+
+/// The rule, as it applies on one shard.
+pub(crate) struct Rule {
+    pub(super) shards: Shards,
+    /// The index of this shard in the list of `shards`.
+    pub(super) number: usize,
+    /// The journal of the shard. It is set before the node runs any work.
+    pub(crate) journal: OnceLock<Weak<dyn Journal>>,
+    /// What has placed the stored streams of each category here, once that is known; see [`super::first_parts`].
+    pub(super) placed_categories: Mutex<BTreeMap<String, PlacedBy>>,
+    reported: Mutex<Vec<Reported>>,
+    /// The record [`OWN_IDS`], once it has been found. It never changes.
+    own_ids: OnceLock<OwnIds>,
+}
+
+struct Reported {
+    kind: Kind,
+    name: String,
+    finding: Finding,
+}
+
+/// Why a key may be on this shard.
+enum Standing {
+    Declared,
+    Undeclared,
+}
+
+impl Rule {
+    pub(crate) fn new(shards: Shards, number: usize) -> Self {
+        Self {
+            shards,
+            number,
+            journal: OnceLock::new(),
+            placed_categories: Mutex::default(),
+            reported: Mutex::default(),
+            own_ids: OnceLock::new(),
+        }
+    }
+
+    /// One finding for each part that has been reported since the start of the node.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        self.reported.lock().iter().map(|reported| reported.finding.clone()).collect()
+    }
+
+    /// Admits the streams of `category`, which the builder knows from their events.
+    pub(crate) fn admit_category(&self, category: &str) -> Result<(), Fault> {
+        let stream = StreamName::new(category, "");
+        if stream.category().starts_with("catga.") {
+            return Ok(());
+        }
+        self.require_declaration(Part { kind: Kind::Stream, name: stream.category() })
+    }
+
+    /// Admits a unique or a blind index of the builder.
+    pub(crate) fn admit_index(&self, index: IndexName) -> Result<(), Fault> {
+        self.require_declaration(Part::of_index(index))
+    }
+
+    /// Admits the index `CATEGORY.METHOD` of an aggregate.
+    pub(crate) fn admit_list(&self, name: &str) -> Result<(), Fault> {
+        self.require_declaration(Part { kind: Kind::List, name })
+    }
+
+    /// True if this shard runs the singleton `name`. Fails if no shard would run it.
+    pub(crate) fn runs_singleton(&self, name: &str) -> Result<bool, Fault> {
+        let (declared_name, key) = self.shards.name_and_key_of_lease(name);
+        let part = Part { kind: Kind::Lease, name: declared_name };
+        let Some(sharded) = self.shards.sharded(part) else {
+            self.object(part, &|| {
+                format!(
+                    "the singleton `{name}` runs on each shard. To run it once, add `.singleton({name:?}, \
+                     Sharded::ByKey)` to the `Shards`. If one on each shard is meant, declare `Sharded::PerShard`"
+                )
+            })?;
+            return Ok(true);
+        };
+        let Some(key) = sharded.shard_key(key) else { return Ok(true) };
+        match self.shards.placement.number_of(&key) {
+            Some(owner) => Ok(owner == self.number),
+            None => Err(Fault::new(
+                FaultCode::WrongShard,
+                format!(
+                    "no shard would run the singleton `{name}`, since none has the key `{key}`; declare it with \
+                     `Sharded::At` and a key of a shard"
+                ),
+            )),
+        }
+    }
+
+    /// Adds the record [`OWN_IDS`] to the effect by which the journal of `node` becomes this shard, and returns true.
+    ///
+    /// Returns false if the shard is not hashed, or must stay usable for an older build. That is so if a member reports
+    /// a lower engine version than that of the first build with such ids, or if `ENGINE_VERSION_MAX` is lower.
+    pub(super) fn found_own_ids(&self, node: &NodeContext, writes: &mut Writes) -> bool {
+        let Some(shard) = self.hashed_shard() else { return false };
+        let is_older = |member: &MemberStatus| {
+            // A member that has never answered is listed with the first version, whatever its build is.
+            let is_unknown = member.engine_version == FIRST_ENGINE_VERSION
+                && member.state == MemberState::Unreachable;
+            member.engine_version < JOURNAL_SECRET && !is_unknown
+        };
+        let engine = node.journal.engine();
+        let has_older_member = engine.active < JOURNAL_SECRET
+            && node.peers.as_ref().is_some_and(|peers| peers.members().iter().any(is_older));
+        if has_older_member || engine.supported < JOURNAL_SECRET {
+            return false;
+        }
+        writes.put(StreamName::from_stored(OWN_IDS), encode(&shard));
+        true
+    }
+
+    /// `None` if this shard is the only one, or if a function places the keys. That function may give no id a shard, so
+    /// drawing ids might never end.
+    fn hashed_shard(&self) -> Option<HashedShard> {
+        if self.shards.placement.function.is_some() || self.is_alone() {
+            return None;
+        }
+        let count = self.shards.applications().len() as u32;
+        Some(HashedShard { number: self.number as u32, count })
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.shards.applications().len() == 1
+    }
+
+    /// Fails if the stream with this name belongs to another shard.
+    pub(super) fn check_stored(&self, stream: &str) -> Result<(), Fault> {
+        let Some(stream) = KeyOfStream::new(stream) else { return Ok(()) };
+        self.standing(stream.part(), &stream.key).map(drop)
+    }
+
+    /// Fails if `key` of `part` belongs to another shard. The key is escaped as in the name of a stream.
+    fn standing(&self, part: Part<'_>, key: &str) -> Result<Standing, Fault> {
+        let Some(sharded) = self.shards.sharded(part) else { return Ok(Standing::Undeclared) };
+        let placement = &self.shards.placement;
+        let Some(shard_key) = sharded.shard_key(key) else { return Ok(Standing::Declared) };
+        let owner = placement.number_of(&shard_key);
+        let here = Some(self.number);
+        if owner == here || self.shards.owner_by_first_part(part, key) == here {
+            return Ok(Standing::Declared);
+        }
+
+        let remedy = "read it there, or send a message with its key";
+        Err(placement.wrong_shard(&part.describe(), owner, remedy))
+    }
+
+    fn admit(&self, part: Part<'_>, key: &str) -> Result<(), Fault> {
+        match self.standing(part, key)? {
+            Standing::Declared => self.admit_as_stored(part, key),
+            Standing::Undeclared => self.object(part, &|| part.advice()),
+        }
+    }
+
+    fn require_declaration(&self, part: Part<'_>) -> Result<(), Fault> {
+        if self.shards.sharded(part).is_some() {
+            return Ok(());
+        }
+        self.object(part, &|| part.advice())
+    }
+
+    /// Reports `part` once, or fails if the shards are strict.
+    pub(super) fn object(&self, part: Part<'_>, message: &dyn Fn() -> String) -> Result<(), Fault> {
+        if self.is_alone() {
+            return Ok(());
+        }
+        if self.shards.is_strict {
+            return Err(Fault::new(FaultCode::WrongShard, message()));
+        }
+
+        let Part { kind, name } = part;
+        let mut reported = self.reported.lock();
+        let of_kind = || reported.iter().filter(|known| known.kind == kind);
+        let is_full =
+            matches!(kind, Kind::Lease | Kind::Tag) && of_kind().count() >= COMPUTED_NAMES_MAX;
+        if is_full || of_kind().any(|known| known.name == name) {
+            return Ok(());
+        }
+        let finding = FindingCode::PlacementUndeclared.finding(message());
+        let finding = finding.with("kind", kind.word()).with("name", name);
+        tracing::warn!(target: LOG_TARGET, "{finding}");
+        reported.push(Reported { kind, name: name.to_owned(), finding });
+        Ok(())
+    }
+}
+
+impl Shards {
+    /// The number of the one shard that admits `stream`. `None` if the stream is undeclared, if each shard has its own,
+    /// or if no shard has its key. Also `None` if its whole key and its first part choose two shards that both admit it.
+    pub(crate) fn owner_of_stream(&self, stream: &StreamName) -> Option<usize> {
+        let stream = KeyOfStream::new(stream.as_str())?;
+        let shard_key = self.sharded(stream.part())?.shard_key(&stream.key)?;
+        let owner = self.placement.number_of(&shard_key)?;
+        let other = self.owner_by_first_part(stream.part(), &stream.key);
+        other.is_none_or(|other| other == owner).then_some(owner)
+    }
+}
+
+impl ShardRule for Rule {
+    fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
+        self.check_stored(stream.as_str())
+    }
+
+    fn admit_stream(&self, stream: &StreamName) -> Result<(), Fault> {
+        let Some(stream) = KeyOfStream::new(stream.as_str()) else { return Ok(()) };
+        self.admit(stream.part(), &stream.key)
+    }
+
+    fn check_tag(&self, tag: &Tag) -> Result<(), Fault> {
+        let (part, value) = part_and_value(tag);
+        self.standing(part, value).map(drop)
+    }
+
+    fn admit_tag(&self, tag: &Tag) -> Result<(), Fault> {
+        let (part, value) = part_and_value(tag);
+        self.admit(part, value)
+    }
+
+    fn admit_staged(&self, staged: &Staged) -> Result<(), Fault> {
+        for condition in &staged.conditions {
+            if let Condition::TagQuiet { tag, .. } = condition {
+                self.admit_tag(tag)?;
+            }
+        }
+        for send in &staged.sends {
+            if let StagedSend::Send { command, name, concurrency, .. } = send
+                && (name.is_some() || concurrency.is_some())
+            {
+                self.require_declaration(Part { kind: Kind::Send, name: &command.name })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn admit_lease(&self, name: &str) -> Result<(), Fault> {
+        let (name, key) = self.shards.name_and_key_of_lease(name);
+        self.admit(Part { kind: Kind::Lease, name }, key)
+    }
+
+    fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
+        let value = StreamName::new("", value);
+        let key = value.as_str().strip_prefix('/').unwrap_or_default();
+        self.admit(Part { kind: Kind::BlindIndex, name: index }, key)
+    }
+
+    fn ids_of_commands(self: Arc<Self>) -> Arc<IdCheck> {
+        match self.hashed_shard() {
+            Some(shard) => shard.id_check(),
+            None => self.unplaced_ids(),
+        }
+    }
+
+    fn unplaced_ids(self: Arc<Self>) -> Arc<IdCheck> {
+        Arc::new(move |_id| {
+            self.require_declaration(Part { kind: Kind::Id, name: "" })?;
+            Ok(true)
+        })
+    }
+
+    fn own_ids<'a>(
+        &'a self,
+        journal: &'a dyn Journal,
+    ) -> BoxFuture<'a, Result<Option<OwnIds>, Fault>> {
+        Box::pin(async move {
+            // A missing record is not remembered: at the first start, another node may be about to write it.
+            if self.own_ids.get().is_none()
+                && self.hashed_shard().is_some()
+                && let Some((since, shard)) =
+                    read(journal, &StreamName::from_stored(OWN_IDS)).await?
+            {
+                self.own_ids.get_or_init(|| OwnIds { since, shard });
+            }
+            Ok(self.own_ids.get().copied())
+        })
+    }
+}
+
+/// Splits the tag `member/7` into the part `member` and the value `7`.
+fn part_and_value(tag: &Tag) -> (Part<'_>, &str) {
+    let (name, value) = tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""));
+    (Part { kind: Kind::Tag, name }, value)
+}

@@ -1,0 +1,81 @@
+//! [`ShardRule`], through which the features of a node ask whether a stream, a lease or an id belongs to its shard.
+//!
+//! `applications/shards/rule.rs` implements the trait, so a program without shards does not link that code.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, IdCheck, Offset, Staged, StreamKey, StreamName, Tag};
+use catga_host::BoxFuture;
+use catga_journal::Journal;
+
+use super::context::NodeContext;
+use super::placement::HashedShard;
+
+/// Checks what a program uses against the declarations of its `Shards`.
+///
+/// Each `admit_…` method fails for a key of another shard. It also reports what the program has not declared, or fails
+/// for that if the shards are strict.
+pub(crate) trait ShardRule: Send + Sync {
+    /// Fails if `stream` belongs to another shard. Reports nothing, since a reader of the history may name any stream.
+    fn check_stream(&self, stream: &StreamName) -> Result<(), Fault>;
+
+    /// Admits a stream that the program loads, appends to or waits for. The stream may be that of a unique value.
+    fn admit_stream(&self, stream: &StreamName) -> Result<(), Fault>;
+
+    /// Fails if an event with `tag` belongs to another shard, whose guards would miss the event.
+    fn check_tag(&self, tag: &Tag) -> Result<(), Fault>;
+
+    /// Admits a `tag` by which the program guards a decision or reads events.
+    fn admit_tag(&self, tag: &Tag) -> Result<(), Fault>;
+
+    /// Admits the guards of a transaction, and its sends that have a name or a limit.
+    fn admit_staged(&self, staged: &Staged) -> Result<(), Fault>;
+
+    fn admit_lease(&self, name: &str) -> Result<(), Fault>;
+
+    /// Admits a `value` that the blind index with the name `index` hashes.
+    fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault>;
+
+    /// The check for the ids of a command. They need not be repeatable, so a hashed shard always draws its own.
+    fn ids_of_commands(self: Arc<Self>) -> Arc<IdCheck>;
+
+    /// The check for ids that cannot be drawn for this shard. It takes any id, and reports that.
+    fn unplaced_ids(self: Arc<Self>) -> Arc<IdCheck>;
+
+    /// `None` if the sagas and subscribers of `journal` cannot draw their ids for this shard.
+    fn own_ids<'a>(
+        &'a self,
+        journal: &'a dyn Journal,
+    ) -> BoxFuture<'a, Result<Option<OwnIds>, Fault>>;
+}
+
+/// Says that the sagas and subscribers of a journal draw each id until it belongs to their shard.
+///
+/// Such ids must be the same when work is repeated, as by another node or after a restore. So only a journal that has
+/// drawn them from its beginning may do so.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnIds {
+    /// The offset at which the journal became this shard.
+    pub(crate) since: Offset,
+    pub(crate) shard: HashedShard,
+}
+
+impl NodeContext {
+    /// The shard for which a new saga draws its ids, if any.
+    pub(crate) async fn shard_of_saga_ids(&self) -> Result<Option<HashedShard>, Fault> {
+        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
+        Ok(rule.own_ids(&*self.journal).await?.map(|ids| ids.shard))
+    }
+
+    /// The check for the ids of a subscriber that handles the event at `offset`. `None` without shards.
+    pub(crate) async fn ids_of_delivery(
+        &self,
+        offset: Offset,
+    ) -> Result<Option<Arc<IdCheck>>, Fault> {
+        let Some(rule) = &self.copied.of_shard else { return Ok(None) };
+        Ok(Some(match rule.own_ids(&*self.journal).await? {
+            Some(OwnIds { since, shard }) if offset > since => shard.id_check(),
+            _ => Arc::clone(rule).unplaced_ids(),
+        }))
+    }
+}

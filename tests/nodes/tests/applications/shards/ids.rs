@@ -1,0 +1,217 @@
+//! The ids of a shard are its own keys. `tests/golden/shard-ids` is shard 0 of four, with the open saga `k`.
+
+use std::path::Path;
+
+use catga::applications::Sharded;
+use catga::host::Host;
+use catga::{Builder, DataDir, ENGINE_VERSION};
+use catga_runtime::Trails;
+use catga_testkit::Wait;
+use catga_tests::{TestCluster, copy_dir};
+
+use super::bank::{MINUTE, MemoryCalls, Shards, run};
+use super::placement::{
+    Counted, Counter, Deed, Invoice, Issued, Pay, Payer, act, assert_reports, assert_wrong_shard,
+    four, keyed, shard, start, try_start,
+};
+use catga::prelude::*;
+
+/// The id of the saga `k` with the salt 7 on shard 0 of four.
+const DRAWN: &str = "c38800a5-ddf0-8f37-bc96-50085c39255b";
+
+const ADVICE: &str = "`.ids_are_not_keys()`";
+
+/// Begins a counter with a new id for each invoice.
+struct Counts;
+
+#[service]
+impl Counts {
+    #[subscriber(name = "counts", each = "cluster", from = "start")]
+    async fn issued(&self, _event: &Issued, tx: &mut Tx) -> Result<(), Fault> {
+        tx.append(Counted { name: tx.new_id::<Uuid>().to_string() });
+        Ok(())
+    }
+}
+
+async fn counted(node: &Node) -> Vec<String> {
+    let page = node.events().of::<Counted>().page(1000).await.expect("readable");
+    page.events.iter().map(|event| event.decode::<Counted>().expect("a count").name).collect()
+}
+
+#[test]
+fn a_new_id_finds_its_stream_again() {
+    run(1, async |host| {
+        let nodes = start(&host, four().streams::<Counter>().strict()).await;
+        for customer in 0..40 {
+            let id = act(&nodes[0], &customer.to_string(), Deed::CountNew).await.expect("counted");
+            assert_eq!(act(&nodes[1], &id, Deed::Count(id.clone())).await, Ok("2".into()));
+        }
+    });
+}
+
+#[test]
+fn a_saga_and_its_child_get_the_events_of_their_ids() {
+    run(1, async |host| {
+        let shards = four().streams::<Counter>().strict();
+        let nodes = start(&host, shards.clone()).await;
+        for customer in 0..30 {
+            let key = customer.to_string();
+            let payer = if customer % 2 == 0 { Payer::Saga } else { Payer::Child };
+            let payment = nodes[0].send(Pay(key.clone(), payer)).await.expect("it ends");
+            assert_eq!(shards.number_of(&payment), shards.number_of(&key));
+        }
+    });
+}
+
+#[test]
+fn a_subscriber_draws_the_ids_of_its_shard() {
+    run(1, async |host| {
+        let shards =
+            four().streams::<Counter>().aggregate::<Invoice>(Sharded::ByFirstPart).strict();
+        let nodes = try_start(&host, &shards, |builder| builder.service(|_| Counts)).await;
+        let nodes = nodes.expect("they start");
+        for number in 0..20 {
+            act(&nodes[2], "2", Deed::Issue("2".into(), number)).await.expect("issued");
+        }
+        host.sleep(MINUTE).await;
+        assert_eq!(counted(&nodes[2]).await.len(), 20);
+    });
+}
+
+#[test]
+fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
+    run(1, async |host| {
+        let shards = four().streams::<Counter>().strict();
+        let calls = MemoryCalls::new();
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let nodes = cluster.start_all(|_| shard(&calls, &shards, 0)).await;
+        for node in nodes.iter().cycle().take(12) {
+            let payment = node.send(Pay("0".into(), Payer::Saga)).await.expect("it ends");
+            assert_eq!(shards.number_of(&payment), Some(0));
+            act(node, "0", Deed::CountNew).await.expect("its stream is on this shard");
+        }
+    });
+}
+
+#[test]
+fn a_shard_that_begins_with_an_older_member_stays_usable_for_it() {
+    run(1, async |host| {
+        let shards = four().streams::<Counter>();
+        let calls = MemoryCalls::new();
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let start = |number, version| {
+            let config = cluster.config(number).engine_version_max(version);
+            cluster.start_with(number, shard(&calls, &shards, 0), config)
+        };
+        let nodes =
+            tokio::try_join!(start(0, ENGINE_VERSION), start(1, ENGINE_VERSION), start(2, 6));
+        let nodes: [Node; 3] = nodes.expect("they start").into();
+        assert_eq!(format_of_identity(&nodes[0]).await, 1);
+    });
+}
+
+/// The builds before these ids support engine version 7, and read the formats up to 5.
+#[test]
+fn only_the_identity_of_a_hashed_shard_keeps_earlier_builds_out() {
+    run(1, async |host| {
+        let placed = keyed(Shards::placed("club", ["eu", "us"], |key| key.parse().ok()));
+        for (shards, format) in [(four(), 6), (keyed(Shards::hashed("club", 1)), 1), (placed, 1)] {
+            let nodes = start(&host, shards).await;
+            assert_eq!(format_of_identity(&nodes[0]).await, format);
+            assert_eq!(nodes[0].cluster().status().engine.supported, 7);
+        }
+    });
+}
+
+async fn format_of_identity(node: &Node) -> u8 {
+    let key = catga_core::StreamName::from_stored("catga.agenda/shard");
+    Trails(node).journal().record(&key).await.expect("readable").expect("recorded").value[0]
+}
+
+/// After a restore or a rollback, repeated work must get the ids that a bank has seen already.
+#[test]
+fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
+    run(1, async |host| {
+        let shards = four().streams::<Counter>();
+        let start = async |builder: Builder, dir: &str, version| {
+            let data = DataDir::new(dir).engine_version_max(version);
+            let builder = builder.host(host.clone()).saga_id_salt(7).data_dir(data);
+            Box::pin(builder.start()).await.expect("it starts")
+        };
+        let first = || shard(&MemoryCalls::new(), &shards, 0);
+        start(first(), "/old", 6).await.shutdown().await;
+        let old = start(first(), "/old", ENGINE_VERSION).await;
+        host.sleep(25 * 60 * MINUTE).await;
+        assert_eq!(old.cluster().status().engine.active, ENGINE_VERSION);
+
+        let id = act(&old, "0", Deed::CountNew).await.expect("a command draws its ids");
+        assert_eq!(shards.number_of(&id), Some(0));
+        assert_reports(&old, &[]);
+
+        let alone = shard(&MemoryCalls::new(), &keyed(Shards::hashed("club", 1)), 0);
+        let alone = start(alone, "/alone", ENGINE_VERSION).await;
+        for number in 0..10 {
+            let id = async |node: &Node| {
+                node.send(Pay("0".into(), Payer::Nobody)).key(format!("k{number}")).await
+            };
+            assert_eq!(id(&old).await.expect("an id"), id(&alone).await.expect("an id"));
+        }
+        assert_reports(&old, &[ADVICE]);
+        let undrawn = old.send(Pay("0".into(), Payer::Nobody)).key("k").await;
+        assert_ne!(undrawn.expect("an id"), DRAWN);
+    });
+}
+
+#[test]
+fn placed_shards_report_or_refuse_their_ids() {
+    run(1, async |host| {
+        let shards = keyed(Shards::placed("club", ["eu", "us"], |key| key.parse().ok()))
+            .aggregate::<Counter>(Sharded::PerShard);
+        let nodes = start(&host, shards.clone()).await;
+        act(&nodes[0], "0", Deed::CountNew).await.expect("it is only reported");
+        nodes[0].send(Pay("1".into(), Payer::Nobody)).await.expect("it is only reported");
+        nodes.iter().for_each(|node| assert_reports(node, &[ADVICE]));
+
+        let nodes = start(&host, shards.clone().strict()).await;
+        assert_wrong_shard(act(&nodes[0], "0", Deed::CountNew).await, ADVICE);
+        let paid = nodes[0].send(Pay("0".into(), Payer::Nobody)).deadline(MINUTE).await;
+        assert!(paid.is_err(), "the saga pauses: {paid:?}");
+
+        let nodes = start(&host, shards.ids_are_not_keys().strict()).await;
+        act(&nodes[0], "0", Deed::CountNew).await.expect("it is declared");
+        nodes[0].send(Pay("1".into(), Payer::Nobody)).await.expect("it is declared");
+    });
+}
+
+/// `GOLDEN_SHARD_IDS=DIR` writes such a directory.
+#[tokio::test]
+async fn a_stored_saga_keeps_its_drawn_id() {
+    let shards = four().streams::<Counter>().strict();
+    let start = async |dir: &Path| {
+        let builder = shard(&MemoryCalls::new(), &shards, 0).name("golden").saga_id_salt(7);
+        let builder = builder.data_dir(DataDir::new(dir).segment_bytes(4096));
+        Box::pin(builder.start()).await.expect("it starts")
+    };
+    let pay = async |node: &Node| node.send(Pay("0".into(), Payer::Later)).key("k").await;
+    if let Some(dir) = std::env::var_os("GOLDEN_SHARD_IDS") {
+        let node = start(dir.as_ref()).await;
+        let before = node.position();
+        let has_begun = async || node.position() != before;
+        tokio::select! {
+            answer = pay(&node) => panic!("the saga has ended: {answer:?}"),
+            () = Wait::secs(30).until_async("the saga", has_begun) => {}
+        }
+        node.shutdown().await;
+    }
+
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/shard-ids"), dir.path());
+    let node = start(dir.path()).await;
+    act(&node, "0", Deed::Count("0".into())).await.expect("counted");
+    assert_eq!(pay(&node).await, Ok(DRAWN.into()));
+    for number in 0..10 {
+        let new = node.send(Pay("0".into(), Payer::Nobody)).key(format!("new-{number}")).await;
+        assert_eq!(shards.number_of(&new.expect("an id")), Some(0));
+    }
+    node.shutdown().await;
+}
