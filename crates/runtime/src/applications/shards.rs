@@ -70,6 +70,11 @@ impl OwnShard {
         all.filter_map(|(number, application)| (number != self.number).then_some(application))
     }
 
+    /// True if the program has declared [`Shards::strict`].
+    pub(crate) fn is_strict(&self) -> bool {
+        self.shards.is_strict
+    }
+
     /// True if another shard must answer `message`. `asked` is the shard that the caller has chosen, if any. Otherwise
     /// the key of the message chooses the shard.
     pub(crate) fn passes_on(&self, message: &dyn Any, asked: Option<u16>) -> bool {

@@ -216,9 +216,9 @@ impl Events {
     pub fn check_places(&self) -> Result<(), Fault> {
         let node = self.context();
         if let Some(stream) = &self.selection.stream {
+            // This shard has all events of its stream, whatever tags select among them.
             node.copied.check_shard(stream)?;
-        }
-        if let Some(rule) = &node.copied.of_shard
+        } else if let Some(rule) = &node.copied.of_shard
             && !self.has_operators_tags
         {
             self.selection.tags.iter().try_for_each(|tag| rule.admit_tag(tag))?;

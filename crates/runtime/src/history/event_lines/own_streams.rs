@@ -3,6 +3,8 @@
 //! Suppose that a singleton of a new shard has booked the lines of a feed again. The import would add the same
 //! bookings to those streams. So the importer counts the lines of each stream, and each batch says how many events its
 //! streams must have. The leader stores nothing for this, and a repeated import counts the skipped lines too.
+//!
+//! Only strict shards refuse such a batch. Others log a warning, since a program may append a later export on purpose.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +14,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::line::Line;
 use crate::base::context::last_event;
+
+const LOG_TARGET: &str = "catga_runtime::history::event_lines";
 
 /// For the name of each stream, the number of events that the import has recorded in it.
 pub(super) type Versions = BTreeMap<String, u64>;
@@ -62,6 +66,13 @@ pub(super) async fn check_all(journal: &dyn Journal, versions: &Versions) -> Res
     Ok(())
 }
 
+/// Logs the first stream for which [`check_all`] fails.
+pub(super) async fn warn_of_all(journal: &dyn Journal, versions: &Versions) {
+    if let Err(fault) = check_all(journal, versions).await {
+        tracing::warn!(target: LOG_TARGET, "the import goes on, but strict shards would refuse it: {fault}");
+    }
+}
+
 /// Fails if `versions` has another number of events for `stream` than `found`.
 pub(super) fn check(versions: &Versions, stream: &StreamName, found: u64) -> Result<(), Fault> {
     let Some(own) = versions.get(stream.as_str()).filter(|own| **own != found) else {
@@ -69,8 +80,9 @@ pub(super) fn check(versions: &Versions, stream: &StreamName, found: u64) -> Res
     };
     let message = format!(
         "the stream {stream} has {found} events, and this import has recorded {own} of them; a job, a client or \
-         another import has written to this shard. Begin again with empty shards and CATGA_HOLD_JOBS=true, as in \
-         docs/recipes/grow-to-shards.md"
+         another import has written to this shard. If the shards do not serve yet, begin again with empty ones and \
+         CATGA_HOLD_JOBS=true, as in docs/recipes/grow-to-shards.md. To append on purpose, remove the field `stream` \
+         from the lines"
     );
     Err(Fault::new(FaultCode::PayloadMismatch, message))
 }

@@ -489,6 +489,20 @@ fn a_placed_tag_has_its_guards_and_its_events_on_one_shard() {
 }
 
 #[test]
+fn a_read_of_one_stream_may_select_by_an_undeclared_tag() {
+    run(1, async |host| {
+        let nodes = start(&host, four().streams::<Counter>().strict()).await;
+        act(&nodes[2], "2", Deed::Tagged("1".into())).await.expect("recorded");
+
+        let by_tag = nodes[2].events().tag(Tag::new("member", &"1"));
+        let refusal = by_tag.clone().page(10).await.expect_err("other shards may have this tag too");
+        assert_eq!(refusal.code(), FaultCode::WrongShard);
+        let page = by_tag.stream::<Counter>(&"2").page(10).await.expect("the stream is here");
+        assert_eq!(page.events.len(), 1);
+    });
+}
+
+#[test]
 fn only_its_shard_grants_a_placed_lease() {
     run(1, async |host| {
         let shards = four().lease("import/*", Sharded::ByKey).lease("im*", Sharded::PerShard);
