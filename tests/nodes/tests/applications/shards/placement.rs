@@ -495,7 +495,7 @@ fn a_read_of_one_stream_may_select_by_an_undeclared_tag() {
         act(&nodes[2], "2", Deed::Tagged("1".into())).await.expect("recorded");
 
         let by_tag = nodes[2].events().tag(Tag::new("member", &"1"));
-        let refusal = by_tag.clone().page(10).await.expect_err("other shards may have this tag too");
+        let refusal = by_tag.page(10).await.expect_err("other shards may have this tag too");
         assert_eq!(refusal.code(), FaultCode::WrongShard);
         let page = by_tag.stream::<Counter>(&"2").page(10).await.expect("the stream is here");
         assert_eq!(page.events.len(), 1);

@@ -108,10 +108,11 @@ fn a_singleton_books_before_the_import_unless_the_jobs_are_held() {
     }
     run(1, async |host| {
         let shards = strict(placed(2)).singleton("feed", Sharded::PerShard);
-        let builder = with_portable_events(alone(&shards, 0)).singleton("feed", |node, _lease| async move {
-            node.send(Book(0, 1)).await.expect("booked");
-            std::future::pending().await
-        });
+        let builder =
+            with_portable_events(alone(&shards, 0)).singleton("feed", |node, _lease| async move {
+                node.send(Book(0, 1)).await.expect("booked");
+                std::future::pending().await
+            });
         let node = start_on(builder, &host).await;
         host.sleep(5 * MINUTE).await;
 
