@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::step::{Step, cargo, run_all};
 
 pub(crate) fn run() -> Result<()> {
-    run_all([step()], drop)
+    run_all([step(), step_of_docs_rs()], drop)
 }
 
 /// Returns the step that builds the documentation. Warnings, such as dead links, are errors.
@@ -16,4 +16,15 @@ pub(crate) fn step() -> Step {
         .args(["doc", "--workspace", "--lib", "--examples", "--no-deps", "--locked"])
         .env("RUSTDOCFLAGS", "-D warnings");
     Step::program("documentation", command)
+}
+
+/// Returns the step that builds the documentation of `catga` as docs.rs does: with all features, and their labels.
+pub(crate) fn step_of_docs_rs() -> Step {
+    let mut command = cargo();
+    command
+        .args(["doc", "--package", "catga", "--all-features", "--no-deps", "--locked"])
+        .env("RUSTDOCFLAGS", "-D warnings --cfg docsrs")
+        // The labels need a nightly feature of rustdoc. docs.rs has that toolchain, and we allow it for this one crate.
+        .env("RUSTC_BOOTSTRAP", "catga");
+    Step::program("docs.rs", command)
 }

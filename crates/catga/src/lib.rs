@@ -54,32 +54,57 @@
 //! # Tour
 //!
 //! A program declares its messages with the derives [`macro@Command`], [`macro@Query`] and [`macro@Event`], and handles
-//! them in a [`macro@service`]. A handler records events in a [`Tx`], or runs the steps of a [`Saga`]. Events are folded
-//! into an [`macro@aggregate`], a [`macro@projection`] or a [`macro@table`]. [`States`] reads and lists
-//! aggregates. [`Catga::builder`] starts a [`Node`], which takes the calls.
-//! [`Unique`] gives a value one owner, [`Personal`] encrypts data until its person is erased, and a
-//! [`BlindIndex`] finds such data. The manual begins at `docs/README.md` of the repository.
+//! them in a [`macro@service`]. A handler records events in a transaction, the [`Tx`]. An [`macro@aggregate`] folds the
+//! events of one stream into its state. [`Catga::builder`] starts a [`Node`], which takes the calls.
 //!
-//! | module | contents |
+//! | to | see |
 //! |---|---|
-//! | [`prelude`] | the items that most programs need |
-//! | `config` | settings from `catga.toml` and the environment |
-//! | `http` | routes from messages, authentication, and the server that `serve` runs |
-//! | [`history`] | reads of past events and states |
-//! | [`resilience`] | the [`Retry`](resilience::Retry) of background work; circuit breakers and rate limits for an [`Outside`] system |
-//! | [`failures`] | the events that say that a delivery or a send has failed for good |
-//! | [`applications`] | imports and exports, for services that are deployed on their own |
-//! | [`bridges`] | outboxes and inboxes for message brokers |
-//! | [`status`] | what a node reports about itself, its cluster and its work |
-//! | [`admin`] | operator actions on a running node |
-//! | `tools` | checks, dumps and restores without a running node |
-//! | `enrolment` | certificates for new nodes, by one-time join tokens |
-//! | `logging`, `telemetry` | the log; the stages of commands, and traces |
-//! | [`host`] | the clocks, files and randomness that a node uses, and that a test can replace |
-//! | [`text`] | serializes a field as text |
-//! | [`tables`] | the values and statements of a [`Table`], and the traits of a database that stores tables |
-//! | [`backend`] | the traits and parts of a backend, which opens the journal of a node |
-//! | [`plumbing`] | what the macros implement and signatures name, but a program rarely writes |
+//! | read one aggregate, or list many by an index | [`States`] |
+//! | keep a read model in memory, or in SQL | [`macro@projection`] and [`View`]; [`macro@table`] and [`Table`] |
+//! | react to events | the subscribers of a [`macro@service`], and [`Delivery`] |
+//! | run a background job, now or later | [`Tx::send`] |
+//! | run a job by cron | [`Schedule`] |
+//! | run a workflow of several steps, and compensate them | [`Saga`] |
+//! | retry work, and react to its last failure | [`resilience::Retry`], [`failures`] |
+//! | call another system through a circuit breaker or a rate limit | the resilience policy [`Outside`] |
+//! | hold a lock, or run a task on one node | [`Lease`], [`Builder::singleton`] |
+//! | give a value only one owner | [`Unique`] |
+//! | add middleware, or divide a large program | [`Layer`], [`Module`] |
+//! | read past events and states | [`history`] |
+//! | encrypt personal data, so that it can be erased | [`Personal`], [`BlindIndex`] |
+//! | use an outbox or an inbox with Kafka, RabbitMQ or NATS | [`bridges`] |
+//! | call other applications, or divide one into shards | [`applications`] |
+#![cfg_attr(
+    feature = "http",
+    doc = "| serve HTTP, with OpenAPI and authentication | [`Routes`], [`serve()`], [`http`] |"
+)]
+#![cfg_attr(
+    feature = "cluster",
+    doc = "| keep the data on disk, or on a Raft cluster | [`DataDir`], [`Cluster`] |",
+    doc = "| check, dump or restore the data of a stopped node | [`tools`] |"
+)]
+#![cfg_attr(
+    feature = "servers",
+    doc = "| keep the data in NATS, PostgreSQL, Redis or MongoDB | [`Servers`] |"
+)]
+#![cfg_attr(
+    feature = "config",
+    doc = "| take settings from `catga.toml` and the environment | [`Config`] |"
+)]
+#![cfg_attr(feature = "logging", doc = "| write logs and traces | [`logging`], [`telemetry`] |")]
+#![cfg_attr(
+    feature = "enrolment",
+    doc = "| give certificates to new nodes by one-time tokens | [`enrolment`] |"
+)]
+//! | see the health of a node, make backups and repair work | [`status`], [`admin`] |
+//! | write a backend, or replace the clocks and files | [`backend`], [`tables`], [`host`] |
+//!
+//! The [`prelude`] has the items that most programs need. [`plumbing`] has those that the macros implement, and that a
+//! program rarely writes.
+//!
+//! Three other crates belong to Catga. `catga-testkit` tests handlers, sagas and clusters in virtual time. `catga-fleet`
+//! starts the nodes of a program with one command. `catga-cli` has `catga new` and the commands for operators.
+//! The manual, with a tutorial, guides and pages for operators, is the folder `docs` of the repository.
 //!
 //! # Features
 //!
@@ -92,11 +117,11 @@
 //! | `http` | the module `http`, and `serve` | |
 //! | `dashboard` | the page at `/cluster/dashboard/` | `http` |
 //! | `logging` | the modules `logging` and `telemetry` | |
-//! | `https` | HTTPS, and callers with client certificates | `http` |
-//! | `tokens` | callers with JSON Web Tokens | `http` |
+//! | `https` | HTTPS, and authentication by client certificates | `http` |
+//! | `tokens` | authentication by JSON Web Tokens | `http` |
 //! | `tls` | mutual TLS between nodes | `cluster` |
 //! | `enrolment` | the module `enrolment` | `http`, `tls` |
-//! | `nats` | `.nats(…)`: nodes that connect through NATS, with the journal in JetStream; bridges to JetStream | `servers` |
+//! | `nats` | `.nats(…)`: nodes that connect through NATS, with the journal in JetStream; outboxes and inboxes for JetStream | `servers` |
 //! | `redis` | the journal of such nodes in Redis or Valkey | `nats` |
 //! | `mongodb` | the journal of such nodes in MongoDB | `nats` |
 //! | `mongodb-srv` | also its URLs with `mongodb+srv://` | `mongodb` |
@@ -104,11 +129,13 @@
 //! | `servers` | the code that those share; choose one of them instead | `cluster` |
 //! | `s3` | backups in a bucket: `s3://BUCKET/PREFIX` in place of their directory, and `S3` | `cluster` |
 //! | `sqlite` | tables in SQLite | |
-//! | `kafka`, `rabbitmq` | bridges to these brokers; `kafka` needs make, a C++ compiler, pkg-config and the headers of OpenSSL to build | |
+//! | `kafka`, `rabbitmq` | outboxes and inboxes for these brokers; `kafka` needs make, a C++ compiler, pkg-config and the headers of OpenSSL to build | |
 //! | `personal` | `RootKeys`, for [`Personal`] data that can be erased | |
 //! | `json` | `Json`, as the format of a message | |
 //! | `otlp` | the export of traces to an OpenTelemetry collector by HTTP, or into the program's SDK | `logging` |
 //! | `otlp-grpc` | that export by gRPC | `otlp` |
+
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod catga;
 mod error;

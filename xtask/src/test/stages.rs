@@ -133,6 +133,7 @@ fn nightly_steps(plan: &Arc<Plan>) -> Result<Vec<Step>> {
     let mut steps = vec![
         plan.step("instructions", |_| budget::check_optimized_build()),
         docs::step(),
+        docs::step_of_docs_rs(),
         package::step(package::Depth::Check),
         plan.step("deny", |plan| deny(&plan.build.workspace)),
         plan.step("kubernetes", |_| kubernetes::check()),
