@@ -2,41 +2,47 @@
 
 /// The encoding of the body.
 pub const CONTENT_TYPE: &str = "Content-Type";
-/// The key of a command.
+/// The idempotency key of a command. Bytes outside of ASCII count as percent-encoded.
 pub const KEY: &str = "Idempotency-Key";
-/// How long the callee remembers the key of a direct call, in milliseconds.
+/// How long the callee remembers the key of a direct call, in milliseconds. The default is a day.
 pub const REMEMBERED: &str = "Catga-Remembered-Ms";
-/// Marks the repetition of a command that may have run.
+/// Marks the repetition of a command that may have run, with the value `true`. A handler without a `Tx` answers
+/// `not-repeated`.
 pub const REPEATED: &str = "Catga-Repeated";
-/// The position that the caller has seen, or that of the callee's effect.
+/// The position that the caller has seen, or that of the callee's effect. A query ignores a position of another
+/// incarnation.
 pub const POSITION: &str = "Catga-Position";
-/// The read level of a query.
+/// The read level of a query. The default is `linearizable`.
 pub const READ: &str = "Catga-Read";
 /// The W3C trace context.
 pub const TRACE: &str = "traceparent";
 /// What vendors and samplers have added to that context.
 pub const TRACE_STATE: &str = "tracestate";
-/// The correlation id.
+/// The correlation id, percent-encoded.
 pub const CORRELATION: &str = "X-Correlation-Id";
-/// The version of the message.
+/// The version of the message. The default is 1.
 pub const VERSION: &str = "Catga-Version";
-/// The time that is left, in milliseconds.
+/// The time that is left, in milliseconds: 10 s by default, and at most 5 minutes.
 pub const DEADLINE: &str = "Catga-Deadline-Ms";
-/// The user, percent-encoded.
+/// The user, percent-encoded. It counts only for a trusted caller.
 pub const PRINCIPAL: &str = "Catga-Principal";
-/// The tenant, percent-encoded.
+/// The tenant, percent-encoded. It counts only for a trusted caller.
 pub const TENANT: &str = "Catga-Tenant";
-/// Marks a job, and has the wall time before its first attempt, in milliseconds.
+/// Marks a job, and has the wall time before its first attempt, in milliseconds since 1970. The key of a job must have
+/// 64 hexadecimal digits that no other application can guess.
 pub const JOB_SINCE: &str = "Catga-Job-Since";
 /// Names the send or the step that a job is, and the position of the caller's journal. The callee records it.
 pub const SENDER: &str = "Catga-Sender";
 /// How many attempts at a job have failed, if any have.
 pub const FAILED_ATTEMPTS: &str = "Catga-Failed-Attempts";
-/// Makes the request of a job a withdrawal.
+/// Makes the request of a job a withdrawal, with the value `true`. It needs no body. The answer is that of the job, or
+/// the problem `withdrawn`.
 pub const WITHDRAW: &str = "Catga-Withdraw";
-/// Marks a send that has expired. The callee withdraws it, unless it has run or has begun a saga.
+/// Marks a send that has expired, with the value `true`. The callee withdraws it, unless it has run or has begun a
+/// saga.
 pub const EXPIRED: &str = "Catga-Expired";
-/// How long the handler of a job may take in this attempt, in milliseconds.
+/// How long the handler of a job may take in this attempt, in milliseconds. It replaces the callee's
+/// `limits.attempt_timeout`.
 pub const TIME_LIMIT: &str = "Catga-Time-Limit-Ms";
 /// Lets the callee answer a job as soon as its saga has begun.
 pub const NO_WAIT: &str = "Catga-No-Wait";
@@ -56,7 +62,7 @@ pub const PASSED: &str = "Catga-Passed";
 pub const SAGA_KEY: &str = "Catga-Saga-Key";
 /// The status of a response, on a transport that has none.
 pub const STATUS: &str = "Catga-Status";
-/// Marks an answer that the callee has recorded under the key.
+/// Marks an answer that the callee has recorded under the key, at [`POSITION`], with the value `true`.
 pub const RECORDED: &str = "Catga-Recorded";
 /// The offset of the effect with which the callee has begun the saga of a job.
 pub const SAGA_BEGUN: &str = "Catga-Saga-Begun";

@@ -1,7 +1,7 @@
 //! The port of calls between applications.
 //!
 //! A [`CallTransport`] carries one request to one node of another application, and its response back. It knows no
-//! messages, keys or journals. `docs/reference/calls.md` describes what the headers and bodies mean. The module
+//! messages, keys or journals. [`header`] describes the headers, and `docs/reference/calls.md` the bodies. The module
 //! `conformance`, behind the feature of that name, tests an adapter against the contract.
 
 #[cfg(feature = "conformance")]

@@ -15,6 +15,7 @@ use crate::{
 
 /// Connects applications in one process. It can lose, double and delay their messages.
 ///
+/// # Example
 /// ```
 /// let calls = catga_calls::MemoryCalls::new();
 /// let (for_orders, for_payments) = (calls.of("orders"), calls.of("payments"));

@@ -17,6 +17,7 @@ pub const PAGED: &str = "CatgaPaged";
 
 /// The part of a list that a query asks for. Flatten it into the query, and reply with [`Paged`].
 ///
+/// # Example
 /// ```
 /// use catga::Page;
 ///
@@ -43,6 +44,17 @@ pub struct Page {
 
 /// One page of a list. Over HTTP, the response links to the next one by `Link: <…>; rel="next"`, unless that link
 /// is very long.
+///
+/// # Example
+/// ```
+/// use catga::{Page, Paged};
+///
+/// let first: Paged<u32> = Page { after: None, limit: 2 }.of([7, 8, 9], |id| *id);
+/// assert_eq!(first.items, [7, 8]);
+///
+/// // The client sends `next` as the `after` of its next query.
+/// assert_eq!(first.next.as_deref(), Some("8"));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paged<T> {
     /// The items, in order.

@@ -32,6 +32,10 @@ pub(crate) const PATH_PREFIX: &str = "/catga/call/";
 /// fail too. So is one of several that answers no ping, until it does. It follows no redirects, and uses a proxy only
 /// [on request](Self::proxy_from_env).
 ///
+/// If no node accepts a connection, the call was not executed. After any other failure of the request, its outcome is
+/// unknown. With `http`, the API key crosses the network as plain text.
+///
+/// # Example
 /// ```
 /// use catga::applications::{HttpCalls, Import};
 ///

@@ -56,6 +56,7 @@ use crate::{ReplySchema, Routable, Route, ShardAccess};
 /// the response, and the error determines the status of a rejection. Path parameters in braces have the
 /// JSON names of the fields.
 ///
+/// # Example
 /// ```
 /// # use catga_core::{Command, Query};
 /// # use catga_http::{Routes, get, post};
@@ -134,6 +135,15 @@ impl Routes {
     /// Serves a message at a path. `route` is a [`Route`], such as `get::<GetOrder>()`.
     ///
     /// The message needs `ToSchema`. So do your own types in [its reply](ReplySchema).
+    ///
+    /// A schema describes what serde reads. Where `ToSchema` is incomplete or differs from serde, the server asks the
+    /// type's `Deserialize` at its start. These cases remain:
+    ///
+    /// - With `rename(serialize = …)` or `skip_deserializing`, a reply differs from its schema, so give that reply its
+    ///   own type.
+    /// - Within `flatten`, `tag` or `untagged`, the server cannot correct a schema. A recursive type with such a part
+    ///   needs `#[schema(no_recursion)]` on its recursive field, or the stack overflows at the start.
+    /// - A `u64` has the format `int64`, although it may exceed that.
     pub fn route<M: catga_core::Request + ToSchema>(
         mut self,
         path: &str,
@@ -151,6 +161,9 @@ impl Routes {
     ///
     /// Without this function, or if it returns `None`, a request has no principal. It never rejects a request; use
     /// [`callers`](Self::callers) for that.
+    ///
+    /// So requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
+    /// The messages of axum handlers have no principal, and rate limits apply per address.
     ///
     /// ```
     /// # use catga_http::Routes;
@@ -220,12 +233,14 @@ impl Routes {
     /// outermost. Layers run before authentication. Probes, `/health` and peers are outside of them.
     ///
     /// If the layers refuse a request without a credential, only operators see the reasons of `/health`. To find that
-    /// out, an unhealthy server without callers sends such a request through them for each route. It reaches no handler.
+    /// out, an unhealthy server without callers sends such a request through them for each route. It has
+    /// `User-Agent: catga-health`, and reaches no handler.
     ///
     /// The request of an open stream or a long poll passes the layers again, as a [`Recheck`](crate::Recheck). If they
     /// refuse it, the response ends.
     ///
-    /// As in axum, a layer must not fail, runs after routing, and has one instance for each route.
+    /// As in axum, a layer must not fail, runs after routing, and has one instance for each route. So
+    /// `NormalizePathLayer` has no effect, and tower's `TimeoutLayer` and `RateLimitLayer` do not compile.
     ///
     /// ```
     /// use catga_http::Routes;

@@ -74,6 +74,28 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
 /// | `DRAIN_WAIT` | [`grace`](Self::grace) |
 /// | `CORS_ORIGINS`, separated by commas | [`allow_origins`](Self::allow_origins) |
 /// | `TRUSTED_PROXIES`, separated by commas | [`trust_proxies`](Self::trust_proxies) |
+///
+/// The port offers HTTP/2 by ALPN over HTTPS, and with prior knowledge over plain HTTP. It supports neither
+/// `Upgrade: h2c` nor `100 Continue` over HTTP/2. Peers and WebSockets use HTTP/1.1. A client that streams a body over
+/// HTTP/2 should skip empty chunks, since more than 100 of them end the connection.
+///
+/// When a connection of either version breaks, a browser may send its open requests again by itself. So give each
+/// command an `Idempotency-Key`.
+///
+/// # Example
+/// ```no_run
+/// use std::time::Duration;
+///
+/// use catga::http::{Routes, Server};
+///
+/// # async fn example(node: catga::Node) -> catga::Result<()> {
+/// Server::new(node, Routes::new("Shop"))
+///     .listen(([0, 0, 0, 0], 8080).into())
+///     .grace(Duration::from_secs(30))
+///     .run()
+///     .await?;
+/// # Ok(()) }
+/// ```
 #[must_use = "a server does nothing before it runs"]
 pub struct Server {
     node: Node,

@@ -37,6 +37,19 @@ const WAIT: Duration = Duration::from_secs(5);
 ///
 /// A layer that counts requests can let them pass. A cookie that a layer rotates for them is the finding
 /// `cookie-lost`.
+///
+/// The server rechecks server-sent events, long polls, and the [`ended`](crate::Caller::ended) and
+/// [`is_valid`](crate::Caller::is_valid) of a WebSocket's caller. It does so before it sends a message, if the layers'
+/// last answer is older than 5 s. If the layers admit requests without credentials, their answer lasts a minute.
+///
+/// A refusal ends the stream, and a failure such as a 503 does not. But if the layers demand credentials, a minute of
+/// failures ends it too.
+///
+/// The server cannot recheck these, so a logout does not end their streams:
+///
+/// - a ticket that the layers accept only once;
+/// - a layer around the result of [`into_router`](crate::Routes::into_router);
+/// - a WebSocket on a server without callers, which must check its session itself.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Recheck;

@@ -23,6 +23,10 @@ use crate::connections::Encryption;
 ///
 /// New connections use changed files within a second, so a certificate is renewed without a restart.
 ///
+/// While the files are unusable, the server keeps the former certificate, and `/health` has the reason. A plain request
+/// gets 403 and no redirect.
+///
+/// # Example
 /// ```no_run
 /// # fn example(server: catga_http::Server) {
 /// use catga_http::Https;

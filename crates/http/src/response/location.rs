@@ -10,6 +10,8 @@ use axum::response::Response;
 ///
 /// Browsers resolve the segments `.` and `..` even if they are encoded, so a response gets no `Location` with them.
 ///
+/// Reject `.`, `..` and the empty text in the client's input, since no encoding makes them a usable segment.
+///
 /// ```
 /// use catga_http::path_segment;
 ///

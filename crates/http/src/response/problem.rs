@@ -39,6 +39,10 @@ tokio::task_local! {
 /// An axum handler that returns it responds like a message route. `?` converts a failure or a fault.
 /// [`Routes::error_body`](crate::Routes::error_body) makes another body from it.
 ///
+/// A fault may quote a statement or the data of another caller. So `?` replaces its text by a general sentence, unless
+/// the fault is about the request itself. To show the text of a nested call's fault, return a rejection or a new fault.
+///
+/// # Example
 /// ```
 /// use catga::axum::http::StatusCode;
 /// use catga::http::Problem;

@@ -39,6 +39,10 @@ impl Routes {
     /// Every route then needs a caller, unless it is [open](crate::Route::open). OpenAPI needs a caller or the
     /// admin token. Metrics and status need an operator, or a caller with the grant `catga:metrics`. Probes stay open.
     ///
+    /// A page of another origin can make a browser send a form or an empty `POST` with the user's cookie or certificate
+    /// (CSRF). So the server responds 403 if `Sec-Fetch-Site` shows another origin, and the request has no header that
+    /// needs a preflight: JSON as its type, `Authorization` or `X-API-Key`.
+    ///
     /// ```
     /// # use catga_core::{Command, Query};
     /// # use catga_http::{ApiKeys, ApiKeysError, Routes, get, post};
@@ -129,6 +133,13 @@ impl Routes {
 
     /// Limits the wrong credentials of each address: 10 in a second, with a burst of 100. Beyond that, the address
     /// gets 429, except for valid API keys and for tokens that this node has verified before.
+    ///
+    /// If your own authenticator has refused that many credentials, the server stops calling it for the address. Valid
+    /// sessions then get 429 too. So do requests without a credential, except with [`Authentication::token`].
+    ///
+    /// A handler of [`merge_open`](Self::merge_open) or [`fallback_open`](Self::fallback_open) still runs, unless it
+    /// takes `Caller` or `Option<Caller>`. So if a webhook checks a token of its own, limit guesses with
+    /// [`rate`](Self::rate).
     pub fn failed_authentications(mut self, rate: Rate) -> Self {
         self.access.rates.failures = Some(rate);
         self

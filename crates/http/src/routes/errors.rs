@@ -46,6 +46,16 @@ impl Routes {
     /// that an axum handler or a layer returns. Built-in routes keep their problem documents. So does the 503 of a node
     /// that is still starting, since it has no routes yet.
     ///
+    /// Calls of other applications, and unknown paths below `/cluster` or `/catga`, get problem documents too. An axum
+    /// handler, an extractor or a layer that responds without a `Problem` keeps its own response.
+    ///
+    /// - If clients use streams, put [`Problem::is_retryable`] into the body, since `event: problem` has no status.
+    /// - Your layers see the body, so they can compress it. A `Problem` that a layer returns gets its body after the
+    ///   last layer, and is not compressed.
+    /// - If `body` panics, the node logs an error and sends the problem document.
+    /// - The schema of the body comes from `ToSchema` alone, so the argument of a generic type is described as any
+    ///   value.
+    ///
     /// ```
     /// use catga::http::{Problem, Routes};
     /// use catga::utoipa::{self, ToSchema};

@@ -78,6 +78,10 @@ impl Routes {
     ///
     /// The query runs before events are sent. If it reads a view that lacks them, the reader gets 503.
     ///
+    /// The query sees the events before the reader does. So if an event gives an order to another customer, the former
+    /// owner does not get that event. This does not hold for reads in a task that the query spawns. A table with an
+    /// earlier dead letter lacks events too. The query's fields must have the types of the stream's key.
+    ///
     /// ```
     /// # use catga_core::{Aggregate, Query};
     /// # use catga_http::{Routes, get};

@@ -50,6 +50,8 @@ impl Routes {
     /// name of its application. It must have the grant `catga:application`, and no tenant. The [`rate`](Self::rate)
     /// does not apply.
     ///
+    /// Your layers run for these calls. A body must not be compressed, and a response may have 64 MiB.
+    ///
     /// ```
     /// # use catga_http::{ApiKeys, ApiKeysError, Routes};
     /// # fn routes() -> Result<Routes, ApiKeysError> {

@@ -13,6 +13,20 @@ use crate::{Rate, ReplySchema};
 ///
 /// [`get`] and [`post_query`] create a route for a query; [`post`], [`put`], [`patch`] and [`delete`] create a route for
 /// a command.
+///
+/// # Example
+/// ```
+/// use catga::http::{Rate, Routes, post};
+/// # use catga::prelude::*;
+/// # use catga::utoipa::{self, ToSchema};
+///
+/// #[derive(Command, Serialize, Deserialize, ToSchema)]
+/// #[command(name = "order.place", reply = u64)]
+/// struct PlaceOrder { item: String }
+///
+/// let place = post::<PlaceOrder>().created(|order| format!("/orders/{order}")).rate(Rate::per_minute(30));
+/// let routes = Routes::new("Shop").route("/orders", place);
+/// ```
 #[must_use = "a route does nothing before it is given to `Routes::route`"]
 pub struct Route<M: catga_core::Request> {
     pub(crate) options: RouteOptions,
@@ -121,6 +135,13 @@ impl<M: Command> Route<M> {
     /// the comparison holds at the commit. `is_changed` is true for its rejection of another version, which then has the
     /// status 412.
     ///
+    /// An unexpected 412 can have these causes:
+    ///
+    /// - nginx makes a tag weak (`W/`) when it compresses a reply, and a weak tag never satisfies `If-Match`. Do not
+    ///   let it compress a `versioned` query.
+    /// - Apple's `URLSession` adds the `If-None-Match` of a cached reply to a command at the same URL. Give commands
+    ///   the cache policy `reloadIgnoringLocalCacheData`.
+    ///
     /// ```
     /// # use catga_http::{Route, put};
     /// enum NoteError { NotFound, Changed }
@@ -161,6 +182,13 @@ impl<M: catga_core::Request> Route<M> {
 
     /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
     /// credential is still rejected, which [`anonymous`](Self::anonymous) avoids.
+    ///
+    /// A public page may show more to a user. Give its query a field such as `viewer: Option<Uuid>`, and add
+    /// [`caller_is`](Self::caller_is). The field cannot be in the path. It is `None` for a guest and for the admin
+    /// token, and the handler must then show only public data. OpenAPI lists the credentials as optional.
+    ///
+    /// The `Vary` of such a route names the headers of the credentials. It is `Vary: *` with certificates, or with an
+    /// authenticator that reads the whole request.
     pub fn open(mut self) -> Self {
         self.options.policy.is_open = true;
         self
@@ -203,7 +231,7 @@ impl<M: catga_core::Request> Route<M> {
 
     /// As [`caller_is`](Self::caller_is), with the token in `Authorization` by which the caller was authenticated,
     /// without its scheme. A logout needs that. Make the field a `Password`, which reaches no log and no disk. It
-    /// cannot be in the path.
+    /// cannot be in the path, and OpenAPI leaves it out.
     ///
     /// The token is one of [`Authentication::token`](crate::Authentication::token) or of `Tokens`, or an API key that
     /// is sent as `Bearer`. Any other caller gets 403, also on an open route.
@@ -214,6 +242,9 @@ impl<M: catga_core::Request> Route<M> {
 
     /// Exempts the route from [`Routes::tenant_field`](crate::Routes::tenant_field): the client chooses the tenant.
     /// Restrict such a route with [`needs`](Self::needs) or [`for_operators`](Self::for_operators).
+    ///
+    /// The call still has the tenant of its caller. To act for another tenant, its handler sends a command with
+    /// `.tenant(…)`.
     pub fn any_tenant(mut self) -> Self {
         self.options.policy.is_for_any_tenant = true;
         self
@@ -233,6 +264,10 @@ impl<M: catga_core::Request> Route<M> {
     /// `#[serde(deny_unknown_fields)]` stays strict; on the command itself, that attribute is an error at the start.
     ///
     /// The route checks no spellings, so a query ignores `customerId` although it has a field `customer_id`.
+    ///
+    /// Even without this option, serde silently drops the unknown fields of a type with `flatten`, `tag` or `untagged`,
+    /// and the route only logs one warning if a command drops another spelling of a field. To refuse such fields, give
+    /// the type `#[serde(deny_unknown_fields)]` where serde allows it.
     ///
     /// ```
     /// # use catga_http::{Route, post};

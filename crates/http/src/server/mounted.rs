@@ -17,6 +17,11 @@ impl Routes {
     /// It has the operator routes and the dashboard if `ADMIN_TOKEN` or `http.admin_token` is set. It handles no
     /// signals, so call [`Node::shutdown`] after your server has stopped.
     ///
+    /// - The location that you give to [`created`](crate::Route::created) needs the prefix below which you nest the
+    ///   router.
+    /// - If a route has path parameters, those of the outer router fill fields of its message too.
+    /// - Rate limits need axum's `ConnectInfo<SocketAddr>` to tell addresses apart.
+    ///
     /// ```
     /// # fn example(own: axum::Router, node: catga::Node) -> catga::Result<axum::Router> {
     /// Ok(own.nest_service("/flows", catga::Routes::new("Shop").into_router(node)?))
@@ -35,6 +40,9 @@ impl Routes {
     /// Unlike `Router::merge`, it lets `own` keep its fallback, and paths such as `/health` and `/metrics`. The
     /// built-in page is then at `/catga/health` or `/catga/metrics`. As in axum, the layers that `own` has already do
     /// not apply to the added routes.
+    ///
+    /// A wildcard of `own`, such as `/{*path}`, would hide operator routes. Nest the result of `into_router` in that
+    /// case.
     ///
     /// ```
     /// # fn example(node: catga::Node) -> catga::Result<axum::Router> {

@@ -131,6 +131,9 @@ impl ShardExport {
     ///
     /// This first reads and drops the pages that [`next`](Self::next) has not returned. So it also rehearses a move.
     ///
+    /// A count [stops](LeftBehind::is_partial) at 100,000 records or events, and idempotency keys are counted in the
+    /// newest 10,000 transactions.
+    ///
     /// # Errors
     /// As [`next`](Self::next).
     pub async fn left_behind(mut self) -> Result<Vec<LeftBehind>, Fault> {

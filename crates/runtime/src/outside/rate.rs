@@ -7,8 +7,12 @@ use std::time::Duration;
 
 /// A rate limit: a steady rate, and a *burst*, the number of requests that may be made at once after a quiet period.
 ///
+/// # Example
 /// ```
 /// # use catga_runtime::Rate;
+/// // Five requests at once, and then one every 2 s.
+/// let logins = Rate::per_minute(30).burst(5);
+///
 /// assert_eq!(Rate::default(), Rate::per_second(100).burst(200));
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -23,6 +23,9 @@ const ENDED_INTERVAL: Duration = Duration::from_secs(5);
 /// Without a caller it rejects the request with 401; `Option<Caller>` does not. It dereferences to the
 /// [`Principal`], and converts into the context of a call.
 ///
+/// Close a WebSocket when [`ended`](Self::ended) or [`Draining`](crate::Draining) completes.
+///
+/// # Example
 /// ```
 /// # use catga::prelude::*;
 /// use catga::axum::extract::State;

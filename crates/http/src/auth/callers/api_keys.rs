@@ -32,6 +32,11 @@ const KEY_START: &str = "catga_";
 /// A client sends its key as `X-API-Key: KEY` or `Authorization: Bearer KEY`. A change of the file takes effect
 /// within a second. A server may have several `ApiKeys`: the first whose file has the key decides.
 ///
+/// To accept a key that a client has already, add its SHA-256 to the file.
+///
+/// While the file is invalid or missing, a running node accepts its former keys for an hour, and `/health` is degraded.
+///
+/// # Example
 /// ```
 /// use catga_http::{ApiKeys, Principal, Routes};
 ///

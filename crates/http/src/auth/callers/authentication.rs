@@ -14,8 +14,9 @@ type Start = Box<dyn FnOnce(&Node) -> Result<Box<dyn Verifier>, String> + Send>;
 /// [`Authenticator`].
 ///
 /// [`token`](Self::token) and [`from_fn`](Self::from_fn) make one of a closure. It also gives a prefix to an
-/// authenticator:
+/// authenticator.
 ///
+/// # Example
 /// ```
 /// # use catga_http::{Authentication, Authenticator, Routes};
 /// # fn example(by_session: impl Authenticator) -> Routes {

@@ -118,6 +118,17 @@ where
 ///
 /// `?` converts a fault, or the failure of a call. The client then gets 503, and only the log has the text. The
 /// exception is a rejection of the kind `Unauthenticated`, which gives 401 with its text.
+///
+/// # Example
+/// ```
+/// use catga::http::{AuthenticationError, Principal};
+///
+/// fn caller_of(user: Option<String>) -> Result<Principal, AuthenticationError> {
+///     user.map(Principal::new).ok_or_else(|| AuthenticationError::invalid("the session has ended: log in again"))
+/// }
+///
+/// assert!(caller_of(None).is_err());
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct AuthenticationError {

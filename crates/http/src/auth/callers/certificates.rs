@@ -17,6 +17,10 @@ use crate::connections::https::ClientCertificate;
 /// Each certificate of these CAs is a caller. Its id is the first URI among the alternative names, such as a SPIFFE
 /// id; else the first DNS name; else the common name. So a server can have only one `Certificates`.
 ///
+/// An open connection is verified again after 30 s, in case its certificate has expired or its CA is no longer trusted.
+/// There are no revocation lists, so issue short-lived certificates.
+///
+/// # Example
 /// ```
 /// use catga_http::{Certificates, Routes};
 ///

@@ -10,6 +10,7 @@ const GRANTS_BYTES_MAX: usize = 16 << 10;
 
 /// An authenticated caller.
 ///
+/// # Example
 /// ```
 /// use catga_http::Principal;
 ///

@@ -33,6 +33,19 @@ use super::{Authentication, AuthenticationError, CredentialOptions, Principal};
 /// The id of a caller is the claim `sub`, and its grants come from `scope`, `scp` and `roles`. The issuer's keys are
 /// reloaded every five minutes, and when none of them verifies a token.
 ///
+/// A token with an unknown key may get 503 until that reload. While the issuer is unreachable, known keys stay valid
+/// for an hour. Another provider needs its own `Tokens`.
+///
+/// - A signature is `RS256` to `RS512` or `PS256` to `PS512` with at least 2048 bits, `ES256`, `ES384`, or `EdDSA` with
+///   Ed25519.
+/// - An ID token is accepted if its audience matches. [`types`](Self::types) restricts the types of tokens.
+/// - A token that is bound to a key (`cnf`) is refused, unless [a gateway checks its
+///   proof](Self::proof_checked_by_gateway).
+/// - An opaque or encrypted token gets 401. Some issuers give one to a client that asks for no audience.
+/// - A string claim gives one grant for each word, so `Platform Administrator` grants `Administrator`. The string is
+///   not split if the claim's name ends in `role`, `roles`, `group` or `groups`.
+///
+/// # Example
 /// ```
 /// use catga_http::{Routes, Tokens};
 ///

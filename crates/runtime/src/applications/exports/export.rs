@@ -15,6 +15,10 @@ use crate::{EventSet, Shards, StartFault};
 /// Each caller of an export may use everything in that export, for all tenants. To give two callers different rights,
 /// declare an export for each.
 ///
+/// The edge layers of this application run for each call, job and saga step, except for the jobs and steps of its other
+/// shards.
+///
+/// # Example
 /// ```
 /// # use catga::prelude::*;
 /// use catga::applications::{Export, MemoryCalls};
@@ -65,6 +69,11 @@ impl Export {
     }
 
     /// Exports the event types in the tuple `E`. Callers also learn when a stream of such events ends.
+    ///
+    /// A crate that both sides share needs no folds. This application can keep its own `#[aggregate]`, and use
+    /// `tx.load` and `tx.append` with the shared event type. For `create`, `emit` or `end`, it keeps an event type of
+    /// its own whose `stream` is that aggregate, and exports that. The importers' type then has the same name and
+    /// fields.
     pub fn events<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.events);
         self
@@ -77,6 +86,9 @@ impl Export {
     }
 
     /// Admits the application `name`. Its calls run as the principal `app:NAME`, without a tenant.
+    ///
+    /// So that no user can pose as an application, a node with an import or an export refuses users whose id begins
+    /// with `app:`.
     pub fn caller(mut self, name: impl Into<String>) -> Self {
         self.callers.insert(name.into(), false);
         self
@@ -95,6 +107,13 @@ impl Export {
     }
 
     /// Serves the export on `transport`, and not over HTTP.
+    ///
+    /// Exports on one NATS account need clones of one `NatsCalls`, or they get each other's calls and deny them.
+    ///
+    /// On NATS, only one journal serves under a name. A node takes over once the other journal has been silent for a
+    /// minute, or within seconds if that journal was in memory. Both serve for a moment if they start together, or
+    /// while the NATS cluster is split. Replicas in memory all serve, if they export no events and no handler with a
+    /// `Tx` or a `Saga`.
     pub fn over(mut self, transport: impl CallTransport) -> Self {
         self.transport = Some(Arc::new(transport));
         self

@@ -22,6 +22,21 @@ use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
+///
+/// # Example
+/// ```
+/// # use std::time::Duration;
+/// # use catga::prelude::*;
+/// #[derive(Clone, Query, Serialize, Deserialize)]
+/// #[query(name = "account.total", reply = i64)]
+/// struct Total;
+///
+/// /// Adds up the totals of all shards. Returns `None` if a shard has not replied.
+/// async fn total(node: &Node) -> Result<Option<i64>, Fault> {
+///     let all = node.import("accounts").ask_all(Total, Duration::from_secs(2)).await?;
+///     Ok(all.failures.is_empty().then(|| all.replies.iter().map(|(_shard, cents)| cents).sum()))
+/// }
+/// ```
 #[derive(Clone)]
 pub struct ImportHandle {
     pub(crate) node: Late<NodeInner>,
@@ -37,6 +52,8 @@ impl ImportHandle {
     /// if one of them decrypts, an erasure must reach those texts too. For that, this application needs root keys (the
     /// master keys that encrypt personal data) and
     /// [`erase_with_source`](crate::applications::Import::erase_with_source).
+    ///
+    /// A route cannot decrypt the reply of an imported message. Route a message of your own whose handler calls this.
     ///
     /// # Errors
     /// When the imported application does not answer, or does not know the person.
@@ -78,6 +95,25 @@ impl ImportHandle {
     ///
     /// If this handle names a group of shards, the list covers all of them. A shard that does not answer is then one of
     /// [`Lost::gaps`].
+    ///
+    /// Between two shards, the list has the jobs of both directions.
+    ///
+    /// The list leaves out direct calls, and these jobs, which are whole:
+    ///
+    /// - a job that a `Tx` has rejected, or that was withdrawn before it ran;
+    /// - a job that the restored caller has repeated, and whose recorded answer it has got. A client's retry of a lost
+    ///   saga with its key also removes that saga from the list;
+    /// - a job whose saga is in the backup of the callee, and goes on there.
+    ///
+    /// Its limits are these:
+    ///
+    /// - `resume` stores the jobs that the callee has lost. A stored job or gap is listed for 90 days, after which the
+    ///   next `resume` deletes it.
+    /// - The jobs that the caller has lost are read from the callee's history, which records the sender of each job as
+    ///   the caller of its transaction. Such a job leaves the list when the callee has forgotten all events of that
+    ///   transaction. So does a step whose saga the caller still has, once the steps of that saga are forgotten.
+    /// - Of the jobs that an earlier build has called or run, only the steps that the callee has lost are listed.
+    /// - One search finds 100,000 jobs of each kind for two applications and one restore. More are reported as a gap.
     ///
     /// # Errors
     /// When the imported application does not answer.
@@ -137,6 +173,17 @@ impl ImportHandle {
     /// It makes a backup from which the new application is restored. The sagas and sends that move are ended here, and
     /// continue there. They are the ones that this program can neither run locally nor pass on to an import, and the
     /// sends whose names begin with one of `send_prefixes`. After a failure, call it again.
+    ///
+    /// Until the hand-over, `/health` names the module's work, also as `rehearsal-failed`. The jobs of an interrupted
+    /// hand-over are `restored-jobs-held`. No backup is removed until the new application has answered.
+    ///
+    /// Both journals then have the keys of all people. Events are copied in both directions, from the point where the
+    /// journals split.
+    ///
+    /// The retry of a command from before the move gets its recorded answer. If that command was a saga, this
+    /// application answers `wrong-state` with the outcome `unknown`, and the new application has the answer. An
+    /// idempotency key belongs to its caller, so a later command runs twice if it is sent through this application and
+    /// also directly.
     ///
     /// # Errors
     /// As for [`Node::backup`](crate::Node::backup). The fault `wrong-state` if a member may still have the module, if

@@ -18,8 +18,35 @@ use crate::calls::{Link, ShardLink};
 use crate::{EventSet, Shards, StartFault};
 
 /// The commands, queries and events of another application that this application uses. They work wherever local ones
-/// do.
+/// do. An import has one contract.
 ///
+/// # Direct calls
+/// A command or a query that the program sends itself is repeated until its deadline. It passes the edge layers that
+/// were added to the builder before the import.
+///
+/// - The idempotency key of a command belongs to its principal, its tenant and the calling application. It has no
+///   effect if the handler takes neither a `Tx` nor a `Saga`.
+/// - The outcome of a failed command is `not-executed` only if each attempt has proved that.
+/// - A call of a saga ends with `saga-running` after 5 minutes, or if the callee shuts down. Repeat it with its key.
+/// - A query with a position of the caller's journal is linearizable.
+/// - A query is repeated when its node is lost, and shortly before its deadline. If the transport cannot notice a loss,
+///   it is repeated after 2 s. Behind one load balancer a frozen node looks like a slow query, so prefer the URLs of
+///   the nodes.
+/// - A query waits for a callee that restarts. Once the callee is known to be down for 5 s, new queries fail within
+///   half a second.
+/// - A delivery, a job or a step without a `Tx` is postponed if its call finds the callee down.
+///
+/// # Jobs and saga steps
+/// All attempts at a job or a step go to the same application.
+///
+/// - While the callee's saga or a slow handler runs, the job waits a tenth of its age between attempts, up to 10
+///   minutes. Its answer may be that late. These attempts do not count towards `limits.retry_period`.
+/// - Before the callee repeats a handler without a `Tx`, it asks its other nodes whether they still run it. A node that
+///   is unreachable or silent for 2 s counts as lost.
+/// - An attempt that has begun records its failure. So a callee that still responds, but whose handlers hang, costs
+///   about one commit for each worker in 10 s.
+///
+/// # Example
 /// ```
 /// # use catga::prelude::*;
 /// use catga::applications::{Import, MemoryCalls};
@@ -77,6 +104,10 @@ impl Import {
     ///
     /// `transport` is called with the number of each shard, and returns the transport to that shard. On NATS, return
     /// clones of one transport. Over HTTP, return a transport with the URLs of that shard.
+    ///
+    /// There is no order between the events of two shards, and their streams of the same name become one. A shard
+    /// refuses a key that is not its own with `wrong-shard`, and a caller with a stale list of shards reports
+    /// `import-mismatch`.
     pub fn sharded<T: CallTransport>(shards: Shards, transport: impl FnMut(usize) -> T) -> Self {
         let transports = (0..shards.applications().len()).map(transport);
         let transports = transports.map(|transport| Arc::new(transport) as _).collect();
@@ -105,6 +136,12 @@ impl Import {
 
 impl<C> Import<C> {
     /// Copies the events of the tuple `E` into this application's journal, each once and in their order.
+    ///
+    /// Each transaction of the source becomes one transaction here, with the same streams, payloads, time, caller and
+    /// trace. Positions and versions are local, and there is no order between two sources. The end of a stream is
+    /// always copied, so `saga.next` gets `stream-ended`.
+    ///
+    /// A copy cannot be exported, so two applications may import each other.
     pub fn events<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.options.events);
         self
@@ -113,6 +150,8 @@ impl<C> Import<C> {
     /// Copies only the events that are recorded after this application first asks for events. Sends and saga steps to
     /// the imported application wait until that first request is done, so that the events that they cause there are not
     /// missed.
+    ///
+    /// The copy keeps that starting point, even if you restore this application to before its first request.
     pub fn from_now(mut self) -> Self {
         self.options.begins_now = true;
         self

@@ -34,6 +34,33 @@ struct KeyedMessage {
 /// Each stream, singleton and index is placed by a key, or declared as one for each shard; see
 /// [`Sharded`](crate::Sharded). A shard reports whatever is neither, or [refuses](Self::strict) it.
 ///
+/// # Calls between shards
+/// - A direct call passes the edge layers on the shard of its key. A slow call passes them several times.
+/// - A retry with an idempotency key may go through any shard, but a retry by `.id(…)` must go through the same one.
+///   Catga does not notice an idempotency key that is reused for a message of another shard.
+/// - The `.concurrency` of jobs does not wait for sagas on other shards to end.
+/// - Only a stream's own shard serves its events, also over HTTP.
+///
+/// # Personal data
+/// Each shard has its own key for a person, so equal values and the hashes of a blind index differ between shards.
+/// Routes, `people.decrypt` and the `decrypt` of an import ask the shard that has encrypted a value, and fail while it
+/// is down. The person from `tx.person` decrypts only the values of its own shard.
+///
+/// An erasure covers all shards, and each records `PersonErased`. If it fails because a shard is down, other shards may
+/// have erased already. In a handler with a `Tx`, the erasure stays even if the transaction fails.
+///
+/// # The costs of many shards
+/// A list has at most 1,024 shards, and the simulator runs 16. These costs grow before that limit:
+///
+/// - Each node watches each other shard, so idle messages, metrics and HTTP connections grow with the square of their
+///   number.
+/// - Nearly all steps between two keys cross shards, and each such step costs a call and a second commit. Choose a key
+///   that keeps related work together.
+/// - `ask_all` waits for the slowest shard, and one of a hundred is often being upgraded.
+/// - A reporting application writes the events of all shards through its one leader. One busy key also has only one
+///   leader.
+///
+/// # Example
 /// ```
 /// # use catga::prelude::*;
 /// use catga::applications::Shards;
@@ -78,6 +105,11 @@ impl Shards {
     ///
     /// Once `place` has given a number for a key, it must give that number in all releases. So `place` must return
     /// `None` for keys that are reserved for a future shard, such as those of a region that has no shard yet.
+    ///
+    /// When the list changes, each shard checks all its declared streams and unique values, and does not start if one
+    /// would move. Other starts check a sample.
+    ///
+    /// An application with data can become the first shard under its present name, if `place` leaves its keys there.
     pub fn placed(
         name: impl Into<String>,
         applications: impl IntoIterator<Item = impl Into<String>>,

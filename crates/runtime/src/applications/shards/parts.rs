@@ -13,6 +13,7 @@ const UNIQUE_CATEGORY: &str = "catga.unique";
 /// Says which shard has a stream, a value of an index, a lease or a tag. Any other shard refuses it with
 /// `wrong-shard`.
 ///
+/// # Example
 /// ```
 /// use catga::Unique;
 /// use catga::applications::{Sharded, Shards};
@@ -88,6 +89,12 @@ impl Shards {
     ///
     /// Unless that is [`Sharded::PerShard`], a value is unique over all shards. Claim it by a command whose
     /// [key](Self::key) leads to its shard.
+    ///
+    /// If the value is `(tenant, email)` and the tenant is the key of all commands, declare [`Sharded::ByFirstPart`].
+    /// One command can then claim the value and record the user, without a saga.
+    ///
+    /// To claim the hash of a blind index, declare that index `ByKey` and the `Unique` as `PerShard`. Each value is
+    /// then hashed and claimed on only one shard.
     pub fn index(self, index: impl Into<IndexName>, sharded: Sharded) -> Self {
         let index = index.into();
         self.declare(Part::of_index(index).kind, index.name(), sharded)
@@ -100,6 +107,10 @@ impl Shards {
 
     /// Declares which shard runs the [singleton](crate::Builder::singleton) `name`. Its name is its key. So it runs
     /// once for all shards, unless it is [`Sharded::PerShard`].
+    ///
+    /// Its commands reach any shard, but only its own shard can check the token of its lease. So if their handlers call
+    /// `tx.require_lease`, place the singleton at the key of those commands, as with `Sharded::At("EUR")`. Keep that
+    /// key in all releases, or two shards run the singleton during the rollout.
     pub fn singleton(self, name: &str, sharded: Sharded) -> Self {
         self.lease(name, sharded)
     }
