@@ -41,6 +41,23 @@ pub const CATEGORY: &str = "catga.saga";
 ///
 /// After a restart or a long wait, the function runs again over the recorded results. So it must decide only from its
 /// input, the results of steps, [`now`](Self::now) and [`id`](Self::id), and await nothing but steps.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "payment.refund")]
+/// # struct Refund { payment: Uuid }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "order.ship")]
+/// # struct Ship { order: u64 }
+/// # async fn charge(payment: Uuid) -> Answer<()> { Ok(()) }
+/// async fn fulfil(order: u64, saga: &Saga) -> Answer<()> {
+///     let payment = saga.id("payment");
+///     saga.run("charge", || charge(payment)).compensate(Refund { payment }).await?;
+///     saga.send(Ship { order }).await // a failure refunds the payment
+/// }
+/// ```
 pub struct Saga<F> {
     link: Arc<Link>,
     format: PhantomData<F>,
@@ -75,6 +92,8 @@ impl<F: Format> Saga<F> {
     ///
     /// A handler with a `Tx` takes effect exactly once. A saga runs as a child, and has its result when it has ended.
     /// Any other handler runs at least once, like a [call](Self::run).
+    ///
+    /// Commands whose handlers take a `Tx` run one at a time, even in a `join`.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -118,6 +137,11 @@ impl<F: Format> Saga<F> {
     /// Waits for the next event `E` in the stream `key`. Each event since the saga's cause is delivered once, so an
     /// early event is not lost. The result is a fault after [`within`](Step::within), or if the stream has ended
     /// without the event: `stream-ended`, or `forgotten` if the event may have been forgotten.
+    ///
+    /// If an event and a timer are both ready, the earlier one completes first.
+    ///
+    /// If a release splits an event that a saga has received, that saga never gets the other parts. Let such sagas end
+    /// before that release.
     ///
     /// ```
     /// # use catga::prelude::*;

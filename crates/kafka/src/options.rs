@@ -65,6 +65,8 @@ impl Kafka {
     }
 
     /// Uses TLS, and trusts only the CAs or self-signed certificates in this file. It is read again after a failure.
+    ///
+    /// It cannot pin a certificate that a CA has signed.
     #[must_use]
     pub fn tls_ca(mut self, path: impl Into<PathBuf>) -> Self {
         self.tls.get_or_insert_default().ca = Some(path.into());
@@ -104,6 +106,8 @@ impl Kafka {
     ///
     /// Each client of a bridge calls `token` when it is created, and when four fifths of a lifetime have passed. A call
     /// runs on the program's runtime, for at most ten seconds. Its error is shown to operators.
+    ///
+    /// It cannot send the SASL extensions that Confluent Cloud demands.
     ///
     /// ```
     /// use std::time::Duration;

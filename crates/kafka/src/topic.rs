@@ -18,6 +18,12 @@ use crate::survey::Surveyor;
 use crate::{Kafka, client};
 
 /// A topic, from [`Kafka::topic`].
+///
+/// After a timeout or a failover, an outbox publishes an event again with the same id. So give an inbox of such a topic
+/// `Inbox::deduplicate`.
+///
+/// An inbox reads gzip, snappy, lz4 and zstd. A damaged batch stops its partition, and so does zstd that expands beyond
+/// 100 MB. The node's health then names the offset, and [`skip_to`](Self::skip_to) skips the batch.
 #[derive(Clone)]
 pub struct KafkaTopic {
     pub(crate) cluster: Kafka,
@@ -57,6 +63,10 @@ impl KafkaTopic {
     /// replaces the offsets of another consumer once it has reached them. Those that count are in the journal.
     ///
     /// By default the group has the name of the inbox, and the offsets of other consumers are left alone.
+    ///
+    /// If two applications read one topic with equally named inboxes, give each its own group. The copy needs the
+    /// permission `Read` on the group. Kafka expires the copied offset of an idle partition after
+    /// `offsets.retention.minutes`.
     #[must_use]
     pub fn group(self, name: &str) -> Self {
         Self { group: Some(name.trim().to_owned()), ..self }

@@ -24,6 +24,24 @@ use self::table::Table;
 use crate::Postgres;
 
 /// The commands that transactions send with `catga.send`, from [`Postgres::commands`].
+///
+/// An inbox belongs to the first journal that uses it. A node with another journal takes no rows, and has the health
+/// warning `work-failing`. An in-memory journal is another one after each restart. Applications can share a database if
+/// their inboxes have different names, and all but one are [`addressed_only`](Self::addressed_only).
+///
+/// The node that runs the inbox counts the waiting rows, also while the inbox is paused or held. The count and the age
+/// of the oldest row are `behind` and `backlog_age` in `node.subscribers()`. Rows that wait for another release count
+/// too, and a delayed row counts only until it has become a job. After a slow count, the next one waits 20 times as
+/// long as it took, and at most two minutes.
+///
+/// # Example
+/// ```
+/// use catga_postgres::Postgres;
+///
+/// let database = Postgres::new("postgres://app@db/shop");
+/// // The source for `Inbox::new("billing", rows)`.
+/// let rows = database.commands().addressed_only();
+/// ```
 #[derive(Clone, Debug)]
 pub struct PostgresCommands {
     pub(crate) database: Postgres,

@@ -47,6 +47,10 @@ impl RabbitMq {
     ///
     /// For the nodes of a cluster, name several hosts, as in `amqp://user:password@a:5672,b:5672/vhost`, or several
     /// URLs. Separate them by commas or semicolons. A bridge begins with the first, and takes the next after a failure.
+    ///
+    /// `?connection_timeout=MILLISECONDS` and `?heartbeat=SECONDS` in the URL set how soon a bridge tries the next
+    /// host. Options of TLS in the URL, such as `cacertfile`, are not read: use [`tls_ca`](Self::tls_ca) and
+    /// [`tls_identity`](Self::tls_identity).
     pub fn new(url: impl AsRef<str>) -> Self {
         Self {
             urls: urls::parse(url.as_ref()),
@@ -87,6 +91,8 @@ impl RabbitMq {
     }
 
     /// For an inbox, or for an outbox with one receiver: a queue.
+    ///
+    /// A compressed body needs `Inbox::map`, which finds `content-encoding` among the headers.
     pub fn queue(&self, name: &str) -> RabbitQueue {
         RabbitQueue {
             server: self.for_bridge(),

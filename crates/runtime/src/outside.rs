@@ -37,12 +37,14 @@ pub(crate) use self::registry::Dependencies;
 /// The default timeout of one attempt.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Guards calls to an external system, whose errors have the type `E`.
+/// A resilience policy: guards calls to an external system, whose errors have the type `E`.
 ///
 /// Each attempt has a [`timeout`](Self::timeout), and the [`concurrency`](Self::concurrency) is limited.
 /// [`retry`](Self::retry), [`breaker`](Self::breaker) and [`rate`](Self::rate) enable the other protections. All
-/// guards with one name on one node share the circuit breaker and the limits. `docs/reference/outside-calls.md` has the
-/// rules.
+/// policies with one name on one node share their limits, and those with a circuit breaker share that too.
+///
+/// While the breaker is open or a limit is reached, the node postpones the deliveries, sends and saga steps that need
+/// the system. By default that uses up none of their attempts.
 ///
 /// ```
 /// use catga::prelude::*;

@@ -18,6 +18,9 @@ use crate::{
 /// A step gets attempts and a result only while the function awaits it.
 /// Dropping a step abandons it. An abandoned call is compensated, and an abandoned child is cancelled.
 ///
+/// If the function begins a call and then awaits something else for over 5 minutes, the call is repeated. A step cannot
+/// read the number of its attempt.
+///
 /// ```
 /// # use catga::prelude::*;
 /// # async fn example(saga: &Saga, reserve: impl catga::Command, release: impl catga::Command) {
@@ -137,6 +140,10 @@ impl<T, E> Step<'_, Answer<T, E>> {
     /// With [`within`](Self::within) too, the earlier limit ends the step, and one attempt may take all of that time. A
     /// command of another application that has no compensation ends only once that application says whether it has run.
     /// A child saga is never retried, so a policy for one pauses its parent.
+    ///
+    /// The policy does not limit the attempts at the step's compensation. The other system may see more calls than the
+    /// policy allows: a crash repeats an attempt, and one attempt at another application may run its handler several
+    /// times.
     ///
     /// ```
     /// # use catga::prelude::*;

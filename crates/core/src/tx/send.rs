@@ -32,7 +32,24 @@ pub enum StagedSend {
     Unsend(String),
 }
 
-/// The options of a command that [`Tx::send`] has recorded.
+/// The options of a background job, which [`Tx::send`] has enqueued. The API calls such a job a *send*.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # use std::time::Duration;
+/// use catga::resilience::Retry;
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "invoice.remind")]
+/// # struct Remind { invoice: u64 }
+///
+/// # fn example(tx: &mut Tx, invoice: u64) {
+/// tx.send(Remind { invoice })
+///     .after(Duration::from_hours(24))
+///     .named(&("remind", invoice))
+///     .retry(Retry::new(10, Duration::from_secs(5)));
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct SendOptions<'t> {
     tx: &'t mut Tx,
@@ -141,6 +158,9 @@ impl SendOptions<'_> {
     /// The key belongs to the program, not to the caller. If it has begun a saga with the same payload, the send
     /// begins none. With another payload or tenant, the send becomes a dead letter. The transaction fails if the key is
     /// blank, or if the command is no saga of this application.
+    ///
+    /// The saga has the same ids as if the program had called it with that key, and `node.saga` needs no principal. A
+    /// send that finds its key in use is logged, and counted in `catga_sagas_joined_total`.
     pub fn key(self, key: impl AsRef<str>) -> Self {
         if let Some(StagedSend::Send { key: own, .. }) = self.tx.shared.staged().sends.last_mut() {
             *own = Some(key.as_ref().to_owned());
@@ -152,6 +172,8 @@ impl SendOptions<'_> {
     ///
     /// The keys take turns, so the backlog of one does not hold up another. A send that begins a saga counts until
     /// that saga has ended. The transaction fails if the key is empty or the limit is zero.
+    ///
+    /// To run one send of a command at a time, use a constant key: `.concurrency("all", 1)`.
     pub fn concurrency(self, key: &(impl StreamKey + ?Sized), limit: usize) -> Self {
         let checked = match (checked_name(key), u32::try_from(limit).unwrap_or(u32::MAX)) {
             (Err(_), _) => {
@@ -170,25 +192,39 @@ impl SendOptions<'_> {
     }
 
     /// Limits the time of each attempt, in place of `limits.attempt_timeout`, or of `limits.deadline` for a handler
-    /// with a `Tx`. The handler of another application or shard keeps its own limits.
+    /// with a `Tx`. It also limits the handler of another application or shard.
     pub fn attempt_timeout(self, timeout: Duration) -> Self {
         self.change_policy(|policy| policy.attempt_timeout = Some(timeout))
     }
 
     /// Lets the send overtake the other due sends of its command. It still waits for a running send to end if all
     /// workers are busy, and it keeps to its [`concurrency`](Self::concurrency).
+    ///
+    /// If many sends are urgent, they take turns with the others. Each command has workers of its own, so no send needs
+    /// this to overtake another command.
     pub fn urgent(self) -> Self {
         self.change_policy(|policy| policy.is_urgent = true)
     }
 
     /// Drops the send if it has not succeeded within `time` of becoming due. An attempt that is running may finish. An
     /// expired send is no dead letter.
+    ///
+    /// The time is measured by the wall clock. The send is dropped as soon as a worker is free, even behind a backlog.
+    /// A paused send is dropped when its pause ends. An operator's retry of a dead letter ignores the expiry.
+    ///
+    /// A send to another application or shard is dropped on time before its first attempt, even while that callee is
+    /// down. After the first attempt, it expires only once the callee has confirmed that the command has not run.
     pub fn expires_after(self, time: Duration) -> Self {
         self.change_policy(|policy| policy.expires_after = Some(time))
     }
 
     /// Keeps the result for `time` after the send has ended, at most 30 days, so that `node.sends().state` returns it.
     /// The transaction fails unless the send is [named](Self::named).
+    ///
+    /// The time is measured by the wall clock. For a dead letter, it counts from the discard. A later send of the same
+    /// name has its own status, if it keeps one. Otherwise the earlier status shows again after that send has ended.
+    ///
+    /// The status has the whole answer, up to `limits.answer_bytes`. So put personal data into a `Personal`.
     pub fn keep_status(self, time: Duration) -> Self {
         self.change_policy(|policy| policy.keep_status = Some(time))
     }

@@ -10,6 +10,12 @@ use super::pull::QueueReader;
 use super::stored::StoredMessages;
 
 /// A durable pull consumer that an inbox uses as a queue, from [`JetStream::consumer`].
+///
+/// The consumer needs explicit acknowledgements, and must have no `max_deliver`. A message without an id gets one from
+/// its place in the stream.
+///
+/// After a crash, an inbox waits for the consumer's `ack_wait` to keep the order. If `ack_wait` exceeds a minute, the
+/// inbox does not wait, so set `max_ack_pending` to 1.
 #[derive(Clone, Debug)]
 pub struct JetStreamConsumer {
     servers: JetStream,

@@ -11,6 +11,11 @@ use super::reader::StreamReader;
 use super::stored::StoredMessages;
 
 /// A stream that an inbox reads in order, from [`JetStream::stream`].
+///
+/// The stream needs the retention policy `limits`. A message without an id gets one from its place in the stream.
+///
+/// If the stream has removed unread messages, the inbox records a dead letter. If the stream allows rollups or limits
+/// the messages per subject, the inbox only logs the loss.
 #[derive(Clone, Debug)]
 pub struct JetStreamStream {
     servers: JetStream,
@@ -25,6 +30,9 @@ impl JetStreamStream {
     }
 
     /// Reads only the messages of `subject`, which may have wildcards.
+    ///
+    /// The inbox then notices removed messages only after it has read a message, and may report those of other
+    /// subjects.
     #[must_use]
     pub fn filter(self, subject: &str) -> Self {
         Self { filter: subject.trim().to_owned(), ..self }

@@ -26,6 +26,29 @@ const CATEGORY: &str = "catga.failure";
 ///
 /// It is recorded once for each dead letter, with the tenant, the principal and the correlation id of the failed event.
 /// The dead letter stays until it is retried or discarded.
+///
+/// A retry that fails again records no second event. A subscriber without a retry policy repeats its dead letters after
+/// an outage, so the delivery can still succeed after this event. For an inbox, `event` and `stream` name the record of
+/// the failed message, and [`letter_id`](Self::letter_id) finds the message.
+///
+/// The events are stored as JSON in the stream `catga.failure/subscriber/NAME`, and are never forgotten.
+///
+/// # Example
+/// ```
+/// use catga::failures::DeliveryFailed;
+/// use catga::prelude::*;
+///
+/// struct Alerts;
+///
+/// #[service]
+/// impl Alerts {
+///     #[subscriber(name = "alert", each = "cluster", from = "now", on_failure = "pass")]
+///     async fn alert(&self, failed: &DeliveryFailed) -> Result<(), Fault> {
+///         eprintln!("{} has given up an event of {}", failed.subscriber, failed.stream);
+///         Ok(())
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DeliveryFailed {
@@ -47,6 +70,24 @@ pub struct DeliveryFailed {
 ///
 /// It is recorded once for each send, with the tenant, the principal and the correlation id of the sender. A send whose
 /// command is a saga has succeeded once that saga has begun.
+///
+/// A retry that fails again records no second event. The events are stored as JSON in the stream
+/// `catga.failure/send/COMMAND`, and are never forgotten.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// use catga::failures::{SendFailed, SendFailure};
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "invoice.mail")]
+/// # struct Mail { invoice: u64 }
+///
+/// // A subscriber gets this event from the journal. A test makes it with `of`.
+/// let failed = SendFailed::of::<Mail>(&("mail", 7), SendFailure::DeadLetter);
+/// assert!(failed.is::<Mail>());
+/// assert_eq!(failed.key::<u64>()?, 7);
+/// # Ok::<_, Fault>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SendFailed {
@@ -61,6 +102,19 @@ pub struct SendFailed {
 }
 
 /// How a send has ended without success.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// use catga::failures::{SendFailed, SendFailure};
+///
+/// async fn discard(node: &Node, failed: &SendFailed) -> Result<(), Fault> {
+///     if failed.reason == SendFailure::DeadLetter {
+///         node.letters().discard(&failed.letter_id()).await?;
+///     }
+///     Ok(())
+/// }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

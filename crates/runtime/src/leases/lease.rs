@@ -31,6 +31,21 @@ use crate::scheduler::SIGNALLED;
 /// A process that was paused may still act after its lease has passed to another process. So pass the
 /// [`token`](Self::token) to whatever the lease protects, which can then reject a token lower than one that it has
 /// seen.
+///
+/// A task that blocks its thread can stop the renewal of all leases, so use `spawn_blocking` for such work.
+///
+/// # Example
+/// ```
+/// # async fn print_labels(token: u64) {}
+/// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+/// let lease = node.lease("printer").acquire().await?;
+/// tokio::select! {
+///     () = print_labels(lease.token()) => {}
+///     () = lease.lost() => eprintln!("another process may have the printer now"),
+/// }
+/// lease.release().await;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 #[must_use = "the lease is released when this is dropped"]
 pub struct Lease(Arc<Handle>);

@@ -9,6 +9,17 @@ use crate::command::leases::checked_name;
 
 /// A request for the lease with one name, from [`Node::lease`](crate::Node::lease). The request does not keep the node
 /// running.
+///
+/// # Example
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// # let node = catga::Catga::builder().start().await?;
+/// let lease = node.lease("printer").acquire().await?;
+/// assert!(lease.is_held());
+/// assert!(node.lease("printer").try_acquire().await?.is_none());
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 #[must_use = "a lease is held only after `acquire`"]
 pub struct LeaseRequest {
@@ -20,6 +31,8 @@ impl LeaseRequest {
     /// Waits until this process holds the lease, and keeps waiting through an outage of the journal. Waiters are served
     /// in no guaranteed order. If another task of this process holds the lease, the caller waits as it would for
     /// another process.
+    ///
+    /// A task that already holds the lease must not call this, since it would wait forever.
     ///
     /// # Errors
     /// `invalid-message` for an empty name or one of more than 255 bytes, `overloaded` if the process holds or waits

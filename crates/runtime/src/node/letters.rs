@@ -142,6 +142,9 @@ impl<'a> Letters<'a> {
     /// During an outage, a subscriber attempts its dead letters by itself. That does not prevent this discard, and such
     /// an attempt may still complete. [`discard_version`](Self::discard_version) refuses then.
     ///
+    /// The discard is not part of that subscriber's transaction. A dead letter that was handed over to another
+    /// subscriber has a new id, so a call with the former id leaves it.
+    ///
     /// # Errors
     /// `contention` while a retry is unfinished; call again later. `invalid-message` as for [`retry`](Self::retry).
     ///

@@ -41,6 +41,18 @@ pub(crate) const QUESTION: Question =
 const TEXT_CHARS_MAX: usize = 500;
 
 /// Pauses, resumes and runs background work in the whole cluster. [`Node::pauses`] returns it, on any node.
+///
+/// The metrics and the dashboard show how much paused work waits, except for the inbox of a broker. A paused schedule
+/// still shows its next future occurrence.
+///
+/// # Example
+/// ```
+/// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
+/// for pause in node.pauses().list().await? {
+///     node.pauses().resume(pause.kind, &pause.name).await?;
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Pauses<'n>(pub(crate) &'n Node);
 

@@ -8,14 +8,38 @@ use catga_core::{ErrorChain, Failure, Fault, Outcome};
 ///
 /// In a handler, `?` converts this error into a fault. If some errors of the other system should become rejections,
 /// such as a declined card, match them in [`Failed`](Self::Failed) first.
+///
+/// Each attempt is a side effect, so a command that fails after one has the outcome `unknown`, and its retry repeats
+/// the calls. A transient rejection invites such a retry, so return one only if the calls before it can be repeated.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Debug, thiserror::Error)]
+/// # enum BankError { #[error("the card was declined")] Declined }
+/// # async fn charge(cents: u64) -> Result<(), BankError> { Err(BankError::Declined) }
+/// async fn is_paid(bank: &Outside<BankError>, cents: u64) -> Answer<bool> {
+///     match bank.call(|| charge(cents)).await {
+///         Ok(()) => Ok(true),
+///         Err(OutsideError::Failed(BankError::Declined)) => Ok(false),
+///         Err(error) => Err(error.into()),
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OutsideError<E> {
-    /// The last attempt returned this error.
+    /// The last attempt returned this error. `?` makes it the fault `internal`, which has only what the error prints.
+    /// So let the error print its cause: `#[error("cannot reach the bank: {0}")]`.
+    ///
+    /// If the error is a fault or wraps one, that fault decides how a delivery, a send or a step is retried. Where `?`
+    /// converts the error into a `Fault`, it finds only a fault that the error prints, as anyhow does. For a fault that
+    /// is only a `source()`, use `.map_err(Fault::from_error)?`.
     Failed(E),
-    /// The last attempt timed out. It may have had an effect.
+    /// The last attempt timed out. It may have had an effect. The fault is `deadline-in-doubt`.
     TimedOut(Fault),
-    /// No attempt was made: the circuit breaker is open, a limit is reached, or the handler has a `Tx`.
+    /// No attempt was made: the circuit breaker is open, a limit is reached, or the handler has a `Tx`. In the first
+    /// two cases, the fault is `dependency-unavailable`.
     NotCalled(Fault),
 }
 

@@ -85,6 +85,18 @@ pub struct Schedule {
 ///
 /// A schedule misses occurrences during a pause, while there is no leader, and while its previous occurrence still
 /// runs.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// use catga::{Missed, Schedule};
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "shop.open")]
+/// # struct OpenShop {}
+///
+/// // After an outage, the shop must not open in the middle of the night.
+/// let opening = Schedule::new("open-shop", "0 9 * * *", |_| OpenShop {}).missed(Missed::None);
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Missed {

@@ -12,6 +12,23 @@ use crate::command::schemas::CommandSchemas;
 use crate::command::stored::{read, unreadable};
 
 /// What has become of a named send. `R` is the reply of its command, and `E` the rejection.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// use catga::SendState;
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "export.run", reply = String)]
+/// # struct Export { id: u64 }
+///
+/// # async fn example(node: Node) -> Result<(), Fault> {
+/// match node.sends().state::<Export>(&("export", 7)).await? {
+///     Some(SendState::Done(link)) => println!("download {link}"),
+///     Some(SendState::Pending { .. }) => println!("not ready yet"),
+///     _ => println!("there is no such export"),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -47,6 +64,11 @@ impl Sends<'_> {
     /// After its end, a send is found only for the time of its [`keep_status`](catga_core::SendOptions::keep_status).
     /// The result is `None` after that time, for an unknown name, for the send of another command, and in a call with
     /// a tenant for the send of another tenant.
+    ///
+    /// All tenants share the names of sends. If their ids can be equal, name a send as in `("export", tenant, id)`.
+    ///
+    /// The read is linearizable, and works on any node. With shards, ask the shard whose transaction has made the send.
+    /// A reply of an earlier release is upcast by the command's `past_reply`.
     ///
     /// # Errors
     /// When the journal cannot be read, or this release cannot decode the answer. `answer-too-large` if the handler

@@ -174,6 +174,10 @@ impl SagaHandle<'_> {
     /// If a transaction in the program's own database has sent the command with `catga.send`, the saga may not have
     /// begun yet. If this node has the inbox of that database, this method waits until the saga has begun.
     ///
+    /// So the first steps of such a saga may run and be compensated. A short saga may even succeed, so read its status
+    /// afterwards. `not-found` then means that no committed row will begin the saga, unless an operator retries a dead
+    /// letter. But a saga that was sent with `after` is not found until it is due: give it a name, and remove its send.
+    ///
     /// # Errors
     /// `wrong-state` if the saga has answered. A retryable fault if a saga that was sent with `catga.send` has not
     /// begun within `limits.deadline`.

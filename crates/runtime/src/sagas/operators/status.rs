@@ -18,6 +18,18 @@ use crate::sagas::{RecordedCall, SagaName, SagaRepair, SagaState, SagaSummary, S
 use crate::scheduler::Scheduler;
 
 /// A saga with the steps of its current run, from [`SagaHandle::status`](crate::sagas::SagaHandle::status).
+///
+/// # Example
+/// ```
+/// # async fn example<PlaceOrder: catga::Command>(node: catga::Node) -> Result<(), catga::Fault> {
+/// let status = node.saga::<PlaceOrder>("o-17").status().await?;
+/// match status.answer_of::<PlaceOrder>() {
+///     None => println!("{} steps have begun", status.steps.len()),
+///     Some(Ok(_)) => println!("the order is placed"),
+///     Some(Err(_)) => println!("the order has failed"),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

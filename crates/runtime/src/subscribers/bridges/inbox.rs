@@ -141,6 +141,14 @@ impl Inbox {
 
     /// Decodes the JSON body of each message whose type is the name of `C`. If the inbox has no other command, it
     /// also decodes messages without a type, unless they are empty, as the tombstones of Kafka are.
+    ///
+    /// The type is the CloudEvents attribute `type`, or else a header or an AMQP property of that name. Another header,
+    /// such as Spring's `__TypeId__`, needs [`map`](Self::map). Unlike a route, an inbox ignores unknown fields by
+    /// default.
+    ///
+    /// For a row of the program's own database, a past version is upcast. That fails if the command uses MessagePack,
+    /// the default, and the past version has a `Uuid` or a map with numbers as keys. Decode such rows with `map` and
+    /// the attribute `CommandRow::VERSION`.
     pub fn command<C: Command>(mut self) -> Self {
         self.mappings.push(CommandMapping::by_type::<C>());
         self
@@ -150,6 +158,10 @@ impl Inbox {
     ///
     /// If `map` returns `None`, the message goes to the next [`command`](Self::command) or `map` of this inbox. If
     /// `map` fails, the message becomes a dead letter.
+    ///
+    /// With `map`, a message with a known id is a duplicate only if it has the same type, key and body, and also has
+    /// the same headers or gives the same command. An inbox of the program's own database passes all rows to `map`, so
+    /// no row waits for another release.
     pub fn map<C: Command>(
         mut self,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,

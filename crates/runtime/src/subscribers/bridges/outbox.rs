@@ -92,6 +92,9 @@ impl Outbox {
     }
 
     /// Publishes each `E` as a CloudEvent with a JSON body. Personal data stays encrypted.
+    ///
+    /// An event of an earlier version is published in its current schema. A `Personal` field is an object with the id
+    /// of the person and the encrypted bytes.
     pub fn event<E: StreamEvent>(self) -> Self {
         self.map(|event: &E, message| Ok(message.set_json(event)?))
     }
@@ -116,6 +119,8 @@ impl Outbox {
 
     /// As [`map`](Self::map), with `People` to decrypt personal data. Erasing a person does not affect published
     /// messages.
+    ///
+    /// The mapping fails if it takes more than 15 s.
     pub fn map_personal<E: StreamEvent, F>(
         mut self,
         map: impl Fn(E, BrokerMessage, People) -> F + Send + Sync + 'static,
