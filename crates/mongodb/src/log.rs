@@ -5,6 +5,9 @@
 //! document before its own, and each write and each read looks at the floor of the collection afterwards.
 //!
 //! There are no transactions: a writer that stalls in one would stop all others for up to a minute.
+//!
+//! A place that is reported as taken does not prove that the other record stays. An isolated primary reports a
+//! duplicate key for a document that is rolled back later.
 
 pub(crate) mod store;
 

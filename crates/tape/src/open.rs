@@ -1,4 +1,14 @@
 //! Starts a node.
+//!
+//! 1. The node checks its name. If two processes with one name start together, both may fail.
+//! 2. It reads the genesis record from the pointer, since a cut may remove it from the tape.
+//! 3. If there is no pointer, it sets one that is marked incomplete. Any node then creates the tape and completes the
+//!    pointer. So concurrent starts leave one tape, and a tape that is missing later is known to be lost. A node
+//!    creates no journal if its directory or a peer has one.
+//! 4. It verifies its checkpoint's bookmark. A bookmark is durable before its checkpoint begins.
+//! 5. It verifies its applied point. That place is synced before a view is. If the store may lose records in a
+//!    failover, it is also synced before each write of a cursor or a table.
+//! 6. It applies the rest of the tape.
 
 use std::sync::Arc;
 use std::time::Duration;

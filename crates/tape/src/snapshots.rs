@@ -1,4 +1,7 @@
 //! Snapshots between peers, for a node whose state is below the first place of the tape.
+//!
+//! Both peers must have a data directory, or neither. A snapshot skips the check of the node's applied point. So if the
+//! store may lose records in a failover, a node with applied entries on its disk stops instead.
 
 mod receiver;
 mod sender;

@@ -3,6 +3,9 @@
 //! [`Tls`] configures the files. [`Credentials`] holds the newest valid [keys] and reloads the files. The
 //! [node name in a certificate](certificate_names) must equal the one in the peer's
 //! [hello](crate::hello). No other name in it is used.
+//!
+//! One port serves both clients and peers, and clients need no certificate of the cluster's CA. Sessions are not
+//! resumed, so each connection verifies the certificates.
 
 mod certificate_names;
 mod clock;

@@ -8,6 +8,11 @@
 //! to write, where to mutate it, and whether to correct the checksum.
 //!
 //! Other random tests choose their number of seeds with [`by_tier`]. This crate is only for tests.
+//!
+//! The target of a decoder also checks these rules:
+//! - The decoder reads what the encoder has written.
+//! - A changed input is never accepted as another valid one, and the error names the problem.
+//! - No allocation is larger than the input justifies (`catga_fuzz::allocated`).
 
 mod allocations;
 mod choices;

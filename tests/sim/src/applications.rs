@@ -2,6 +2,15 @@
 //!
 //! `orders` has a saga, sends and direct calls, and copies the events of `payments` and `inventory`. The seed draws a
 //! [`Story`], and the application that is a cluster. The scenario of [`shards`] has other programs in the same world.
+//!
+//! After the faults, the run checks these rules:
+//!
+//! - A placed order is charged once, and a failed one nets to zero, unless `imports lost` has listed it.
+//! - Each job takes effect once, and none runs on a restored callee before `imports resume`. A restored caller makes no
+//!   call before `resume`.
+//! - No node runs two attempts at the same step without a `Tx` at once.
+//! - A direct call that was `not-executed` has no effect, and no user gets the answer of another.
+//! - Each copy is a prefix of its source, and equals it at the end.
 
 mod attempts;
 mod callees;

@@ -1,3 +1,9 @@
+//! The logs of a workload, and the further faults that they get.
+//!
+//! With `raft` and `balanced`, files are corrupted and members are replaced. With `server`, writes are lost, late and
+//! repeated, and the tail is lost at a time when all nodes have read it. Half of those runs trim the log. A node that
+//! was shut down meanwhile gets an empty disk if it asks for one.
+
 /// Where the nodes of a workload keep their log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Log {

@@ -5,6 +5,8 @@
 //! cache has only crates from a registry, whose sources never change.
 //!
 //! It holds the dependencies of one build, which bounds its size. Cargo ignores those that no longer fit.
+//!
+//! The cache is `catga-build` in `XDG_CACHE_HOME`, or else in `~/.cache`.
 
 use std::{
     collections::BTreeSet,

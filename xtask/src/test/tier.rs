@@ -1,4 +1,8 @@
 //! Which tests run when.
+//!
+//! A test waits for `--long` if the list `LONG` has a part of its name. The only test of a feature never does. The
+//! exceptions are tests that compile Catga once more: those of the compiler's messages for mistakes in macros, and of a
+//! program without optional features.
 
 use std::ops::RangeInclusive;
 

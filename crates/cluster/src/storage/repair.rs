@@ -2,6 +2,8 @@
 //!
 //! The journal reports a corrupt segment, and [`fetch`] requests it from the peers in parts. This node answers their
 //! requests in the same way.
+//!
+//! Meanwhile projections and subscribers wait, and callers get `history-damaged`.
 
 mod fetch;
 

@@ -2,6 +2,13 @@
 //!
 //! Passes are records of the journal. A node that cannot record one keeps it in its memory, since operators need the
 //! dashboard most when the cluster has no quorum.
+//!
+//! These invariants hold for passes:
+//! - A node stores only the hash of a pass. No log contains a pass, and no link contains an admin token.
+//! - A route admits a pass only if it names a least role. No route of the program does, and a pass never creates
+//!   another.
+//! - No response to a viewer contains a key, a payload, a principal, a tag, the name of a step or the text of an error.
+//! - Checking a pass needs no quorum. A recorded pass counts only in the incarnation in which it was created.
 
 mod role;
 

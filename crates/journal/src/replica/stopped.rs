@@ -3,6 +3,8 @@
 //! A replica opens the last checkpoint, applies the rest of the log, and writes one more checkpoint for the backup. It
 //! does so on [`ScratchFiles`], so the directory may be read-only, and no other disk is needed. The memory holds the
 //! last segment of the history, and what the log adds to it.
+//!
+//! The backup ends at the last entry of the log, so that two survivors are compared as in an election.
 
 use std::future::ready;
 use std::path::Path;

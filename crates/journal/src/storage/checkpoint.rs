@@ -2,6 +2,13 @@
 //!
 //! It owns the directory of a replica. The applied state goes in; a list of files comes out, whose pieces are also
 //! the snapshots for other nodes, and the backups.
+//!
+//! A node keeps two checkpoints, and starts from the older one if the newest is corrupt. In three cases this fallback
+//! fails until the next checkpoint is written:
+//!
+//! - The node has installed a snapshot of the leader since.
+//! - It has crashed before it saved its first snapshot.
+//! - No effect has counted between the two checkpoints, so the second has replaced the file of the first.
 
 pub(crate) mod backups;
 mod dump;

@@ -1,6 +1,23 @@
 //! Summaries of the history, which let a search skip effects that cannot match.
 //!
 //! They are derived: each node writes its own, no backup has them, and any of them may be deleted at any time.
+//!
+//! A summary has Bloom filters for each block of about 2,000 events. A build ignores the files of a kind that it does
+//! not know.
+//!
+//! | extension | what the filters have |
+//! |---|---|
+//! | `.summary2` | names, tags and correlation ids of events |
+//! | `.causes` | message ids and their causes |
+//! | `.words` | the words of the keys, callers, inputs, steps and answers of sagas |
+//!
+//! Only a program with sagas builds the `.words` files, and only in the background: no checkpoint and no compaction
+//! waits for them. Encrypted fields and the texts of faults have no words.
+//!
+//! A filter shows no word, but can confirm a guess. So the name of a `.words` file has a stamp of the generations of
+//! its segments. The node removes each file whose stamp differs, and builds it again. It checks after a compaction, a
+//! repair, a snapshot and a checkpoint, and at a start. An earlier build ignores these files, so they stay while it
+//! runs.
 
 mod causes;
 mod summary;

@@ -36,6 +36,14 @@
 //! 6. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
 //! 7. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
 //!    [`payload_tree`].
+//!
+//! The readers of an outdated node would silently skip a renamed event, so:
+//!
+//! - Readers check the registrations after each page, and stop before they store a position. Otherwise the newer
+//!   release would resume after the skipped event.
+//! - Commands, subscribers with a `Tx` and jobs check them before each commit, and the scheduler stops. So no saga
+//!   times out over a skipped event.
+//! - A node that is outdated at its start leaves the files of its views untouched.
 
 mod added_tags;
 pub(crate) mod alike_variants;

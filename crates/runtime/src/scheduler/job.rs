@@ -3,6 +3,24 @@
 //! A *pointer* is a small record whose key says when a job is due. For example, the [`Queue`] of sends has the name
 //! `send`. When the pointer `catga.agenda/send/timer/…/reminder-17` is due, the scheduler starts a worker for
 //! `reminder-17`, and that worker calls [`Job::run`].
+//!
+//! # Adding a kind of job
+//!
+//! Give the kind a folder of its own, implement [`Job`], and register it in `kinds` of `node/jobs.rs`. The scheduler
+//! then finds the due jobs, limits how many run at once, repeats `run` after a fault, and waits for the workers at a
+//! shutdown. Follow these rules:
+//!
+//! - Keep the records below `catga.agenda/`, since older leaders accept no other new keys from a follower. Write none
+//!   before the engine has `Feature::Jobs`.
+//! - Write the record of a job and its pointer, from `Queue::pointer`, in one effect, on condition that the record is
+//!   unchanged. `run` commits with `Scheduler::commit`. Any node can use `Commands::request_writes`.
+//! - Run the program's code through the `Work` of the mailbox, so that the supervisor counts the attempt.
+//!
+//! | if the job | it also needs |
+//! |---|---|
+//! | has a handle for programs | an accessor in `node/features.rs` |
+//! | is staged in a `Tx` | a rule in `command/effect.rs` that adds its records |
+//! | has code that only some nodes have | a `Workload`, and a list in the node's announcement |
 
 use std::future::Ready;
 use std::sync::Arc;

@@ -3,6 +3,14 @@
 //! The first claim after a silence is never delayed, since a node cannot tell a partition from a frozen leader. These
 //! rules keep the nodes from claiming back and forth after it. They apply only to a leader that has not answered since
 //! its claim.
+//!
+//! - If the courier has registrations, as on PostgreSQL, a follower does not claim while the leader has renewed its
+//!   registration within 7 s, and after its last answer.
+//! - If it has none, as on NATS, the follower claims. It then writes barriers as signs of life, until the other node
+//!   answers or for ten minutes.
+//!
+//! A starting node does not wait for a leader that claimed before that start, since it needs a leader to become ready.
+//! So it may take over once.
 
 use std::time::Duration;
 

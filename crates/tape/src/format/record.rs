@@ -1,4 +1,27 @@
-//! The records of a tape. `docs/internals/tape.md` has the layout.
+//! The records of a tape, and their layout.
+//!
+//! Numbers are little-endian. The first 13 bytes have the same meaning in every format.
+//!
+//! | offset | bytes | field | meaning |
+//! |---|---|---|---|
+//! | 0 | 4 | magic | `ctgt` |
+//! | 4 | 8 | hash | XXH3-64 of all later bytes |
+//! | 12 | 1 | format | 1 |
+//! | 13 | 1 | kind | 1 genesis, 2 claim, 3 end, 4 entry, 5 barrier |
+//! | 14 | 4 | attempt | how often the writer has abandoned records |
+//! | 18 | 8 | term | |
+//! | 26 | 8 | place | the place that the record was written for |
+//! | 34 | 8 | after | the hash of the last record that counts before it |
+//! | 42 | 16 | seen | the last place that the writer had read, and its running hash |
+//! | 58 | 8 | instance | the id of the writer's process |
+//! | 66 | 8 | part, parts | the number of this part of an entry, from 1, and the number of all |
+//! | 74 | | body | depends on the kind |
+//!
+//! The body of an entry is that entry, or a part of it. A claim has a byte for its reason, and the name of the node.
+//! The genesis record has Protocol Buffers.
+//!
+//! Bytes with neither the magic nor a valid hash come from another program, and are void. A record with only one of the
+//! two is corrupt. A node stops at a corrupt record and at a newer format.
 
 use bytes::{Buf, BufMut, Bytes};
 use xxhash_rust::xxh3::xxh3_64;

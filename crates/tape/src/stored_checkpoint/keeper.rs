@@ -1,4 +1,23 @@
 //! The leader's part: reads a new checkpoint back, and then removes the records and the checkpoints that it replaces.
+//!
+//! The leader takes these steps:
+//!
+//! 1. It adds a checkpoint, with the views that need forgotten events.
+//! 2. It reads that back, and checks that the tape continues its bookmark. Otherwise it removes its manifest. A process
+//!    relies only on a checkpoint that it has read back itself.
+//! 3. It cuts below the bookmark, and below the windows of the members. A member that has been silent for an hour keeps
+//!    no window. A member without `journal.checkpoint_in_database` prevents the cut.
+//! 4. It removes the older manifests, and then the pieces that no manifest lists. That waits while a member starts.
+//!
+//! The store runs steps 3 and 4 on condition that the manifest still exists, since a failover or a restore may have
+//! removed it. A former leader may add a checkpoint with an earlier bookmark. Its step 4 spares the later one, for
+//! which the tape may be cut.
+//!
+//! The tape needs a new checkpoint in two cases:
+//! - The last one has left the window, and the tape has grown by as much as that one wrote. So the tape keeps about one
+//!   window, and checkpoints write no more than the log.
+//! - The tape lacks its beginning, and continues no checkpoint. So a dump is whole again after a restore, or after
+//!   `journal.cut_log`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,8 @@
 //! Fills the data directory of a starting node from a checkpoint in the store.
+//!
+//! The node loads the newest checkpoint that the tape continues, if its directory is empty or the tape was cut beyond
+//! it. It keeps its own views and cursors. If the checkpoint is replaced meanwhile, it begins again. An empty directory
+//! is filled even without `journal.checkpoint_in_database`.
 
 use std::io::ErrorKind;
 

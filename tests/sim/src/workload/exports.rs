@@ -1,5 +1,9 @@
 //! Exports: named sends with a policy of their own and a kept status. The [`Fate`] of an export says how its handler
 //! behaves. A [client] orders it, watches its state, and may cancel it. [Subscribers](reactions) react to its failure.
+//!
+//! Some exports are urgent or expire, and the second release has other policies. A run checks that no attempt has a
+//! number beyond its policy. With releases, a failure event may be missing if the export was ordered before the new
+//! subscriber first ran.
 
 pub(crate) mod client;
 pub(crate) mod letters;

@@ -1,4 +1,6 @@
 //! Lists of accounts by their two indexes: the query, its service, and the listings that clients ask for.
+//!
+//! Nodes save their indexes after at most 2 KiB of changes, and some runs flip bits in those files.
 
 use std::ops::RangeInclusive;
 

@@ -1,6 +1,13 @@
 //! Decides what a compaction removes from a record.
 //!
 //! A node may start from any earlier generation. So a [`Removal`] also names all that the record has lost already.
+//!
+//! These parts stay for the readers of old writes and answers:
+//! - Trees of causes need the keys of overwritten cursors, sagas and sends, and the first record of each send. They
+//!   also need the scope of an expired idempotency key, which names the command, and whether the answer was a
+//!   rejection.
+//! - Subscribers and importers, however late, need an answer or an annotation that passes a cause on.
+//! - Retries need the code and the version of an answer, which are deletions.
 
 use bytes::Bytes;
 use catga_core::{Fault, Offset, StreamName, Timestamp};

@@ -8,6 +8,9 @@
 //! all schemas that decode it agree on its value. There is one shortcut, for a command whose payload cannot have come
 //! from any past schema. Its sender and its handler must have had the current version, so its answer has that version
 //! too. [`added_fields`] helps to rule out past schemas.
+//!
+//! The receiver refuses a caller that could not read the reply. Converting the response would not be enough, since the
+//! caller may read the answer from its own journal.
 
 mod added_fields;
 

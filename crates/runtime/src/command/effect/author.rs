@@ -2,6 +2,14 @@
 //! effect.
 //!
 //! [`HandlerRun`] has the differences that are plain data, and [`Author`] those that are code.
+//!
+//! | | a command | a delivery |
+//! |---|---|---|
+//! | an engine version is missing | waits briefly, and is then refused | waits until the version is active |
+//! | a guard relies on an incomplete view | fails if one of its tags was ever used | fails at once |
+//! | the answer | is recorded, and has the size limit of an event | has none |
+//! | the cause of its sends | comes from the job that runs or calls it, if any | comes from the delivered event |
+//! | other commands wait for its tag | joins their queue | does not queue |
 
 use std::time::Duration;
 

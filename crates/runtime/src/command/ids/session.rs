@@ -12,6 +12,8 @@
 //! | in flight | the command ends with an unknown outcome | kept |
 //! | kept | a day passes, or [`KEPT_MAX`] or [`HELD_BACK_MAX`] is exceeded | done |
 //! | done | the low-water mark has passed the id | forgotten: a retry gets `Expired` |
+//!
+//! The leader closes the session of a removed node, with its message ids, after 10 s.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -6,6 +6,9 @@
 //! same checks as the node's own files.
 //!
 //! If no copy is found, the view is rebuilt and has the finding `view-incomplete`. The next start tries again.
+//!
+//! A restored copy must end within the backup of this restore or of an earlier one. The node adopts it before other
+//! nodes can join.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! Selects the backups that are older than [`Backups::keep_for`](super::Backups::keep_for) allows.
+//!
+//! An age also removes the backups of another journal, once that has been silent for a day. Its newest backup stays
+//! until it has been silent for the whole age. An overlapping journal that began earlier keeps all its backups, since
+//! it may be the original.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! After a restore, the backups of the new journal follow those of the lost one. If the numbers of two journals
 //! alternate instead, both have run at the same time, as production and a rehearsal's copy do: they *overlap*. Numbers
 //! show that without trusting any clock.
+//!
+//! A journal with a schedule answers another journal's backup with one of its own, even while it is idle. Each clean-up
+//! keeps one backup that proves the overlap.
 
 use std::sync::Arc;
 
