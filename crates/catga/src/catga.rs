@@ -1,6 +1,19 @@
 use catga_runtime::Builder;
 
 /// The entry point: [`Catga::builder`].
+///
+/// # Example
+/// ```
+/// use catga::Catga;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().start().await?;
+/// assert!(node.is_running());
+/// node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Catga;
 

@@ -21,6 +21,8 @@ use crate::Private;
 /// assert_eq!(password.expose(), "open sesame");
 /// assert!(serde_json::to_string(&password).is_err());
 /// ```
+///
+/// A client in Rust that writes its own JSON uses a `String` for the field.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 #[cfg_attr(

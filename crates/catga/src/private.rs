@@ -21,6 +21,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 /// assert!(card.expose().ends_with("1111"));
 /// assert_eq!(card.into_inner().len(), 19);
 /// ```
+///
+/// Unlike a password, the value counts in a retry: another value under the same key gets `payload-mismatch`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Private<T>(T);
 

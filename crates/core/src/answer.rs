@@ -12,9 +12,31 @@ use crate::{Fault, Wire};
 /// The result of a handler: a reply, a rejection of the domain or a fault.
 ///
 /// Rejections and faults convert with `?`. Any other error needs [`.map_err(Fault::from_error)`](Fault::from_error) first.
+///
+/// # Example
+/// ```
+/// use catga::{Answer, Fault};
+///
+/// fn port(text: &str) -> Answer<u16> {
+///     Ok(text.parse::<u16>().map_err(Fault::from_error)?)
+/// }
+///
+/// assert_eq!(port("5001"), Ok(5001));
+/// assert!(port("five").is_err());
+/// ```
 pub type Answer<R, E = NoError> = Result<R, Failure<E>>;
 
 /// The error of a call: a rejection or a fault.
+///
+/// # Example
+/// ```
+/// use catga::{Answer, Failure};
+///
+/// let answer: Answer<u64, &str> = Err(Failure::Domain("sold out"));
+/// let failure = answer.unwrap_err();
+/// assert_eq!(failure.rejection(), Some(&"sold out"));
+/// assert!(failure.fault().is_none());
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure<E> {
     /// A rejection: the error of the domain. It is recorded, so that a retry gets it again. Transient rejections

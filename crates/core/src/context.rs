@@ -21,6 +21,18 @@ pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, ReadLevel, Report};
 
 /// The metadata of a call. All fields are optional.
+///
+/// # Example
+/// ```
+/// use catga::{Context, Fault};
+///
+/// fn require_admin(context: &Context) -> Result<(), Fault> {
+///     if context.grants.contains("admin") { Ok(()) } else { Err(Fault::denied("only for admins")) }
+/// }
+///
+/// // Outside a call, the current context is empty.
+/// assert!(require_admin(&Context::current()).is_err());
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {

@@ -25,6 +25,27 @@ use crate::{
 pub const IMPORTED_TAG: &str = "catga.event/imported";
 
 /// The metadata of a recorded event.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// #[derive(Debug, Default, Serialize, Deserialize)]
+/// struct LastDeposit(Option<Timestamp>);
+///
+/// #[projection(name = "last-deposit")]
+/// impl LastDeposit {
+///     fn deposited(&mut self, _event: &Deposited, meta: &EventMeta) {
+///         self.0 = Some(meta.at);
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventMeta {
@@ -84,6 +105,24 @@ impl EventMeta {
 }
 
 /// A recorded event whose payload is not decoded yet.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// use catga::{FoldError, RecordedEvent};
+///
+/// fn deposited_cents(event: &RecordedEvent) -> Result<u64, FoldError> {
+///     // `decode` does not compare the name.
+///     if event.is::<Deposited>() { Ok(event.decode::<Deposited>()?.cents) } else { Ok(0) }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedEvent {
     /// The event's name.

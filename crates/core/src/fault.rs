@@ -17,6 +17,16 @@ pub use self::chain::ErrorChain;
 /// It says whether the command was executed ([`outcome`](Self::outcome)) and whether a retry may succeed
 /// ([`is_retryable`](Self::is_retryable)). Retrying a command with the same id is always safe while the
 /// journal remembers the id.
+///
+/// # Example
+/// ```
+/// use catga::Fault;
+///
+/// let fault = Fault::invalid("no such mailbox");
+/// assert_eq!(fault.code(), catga::FaultCode::InvalidMessage);
+/// assert_eq!(fault.message(), "no such mailbox");
+/// assert!(!fault.is_retryable());
+/// ```
 #[derive(Clone, PartialEq, Eq)]
 pub struct Fault(Box<Inner>);
 
@@ -97,6 +107,15 @@ pub enum FaultKind {
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $kind:ident, $outcome:ident;)*) => {
         /// The exact, stable code of a fault; `docs/reference/faults.md` has a paragraph on each.
+        ///
+        /// # Example
+        /// ```
+        /// use catga::{Fault, FaultCode};
+        ///
+        /// let fault = Fault::denied("authenticate first");
+        /// assert_eq!(fault.code(), FaultCode::Denied);
+        /// assert_eq!(FaultCode::StreamEnded.as_str(), "stream-ended");
+        /// ```
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum FaultCode {

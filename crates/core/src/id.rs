@@ -66,6 +66,16 @@ crate::format_by!(Display for NodeName, |it, f| f.write_str(&it.0));
 ///
 /// Human-readable formats contain it as RFC 3339 text, `2026-11-21T09:30:00.000Z`, and others as the number.
 /// Adding or subtracting a `Duration` saturates at the years 1970 and 9999.
+///
+/// # Example
+/// ```
+/// use std::time::Duration;
+///
+/// use catga::Timestamp;
+///
+/// let placed = Timestamp::from_millis(1_000);
+/// assert_eq!((placed + Duration::from_secs(2)).as_millis(), 3_000);
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(
     feature = "openapi",

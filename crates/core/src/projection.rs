@@ -25,6 +25,22 @@ use crate::{DecodeError, EncodeError, EventVisitor, FoldError, Format, RecordedE
 /// 2. A state that was [restored](Self::restore) from the bytes of [`save`](Self::save) behaves like the saved
 ///    one.
 /// 3. [`VERSION`](Self::VERSION) is raised when a fold changes, or the meaning of the saved state.
+///
+/// # Memory
+/// Plan memory for two copies of the state. A state needs a third copy and its encoded bytes if it is stored as JSON,
+/// borrows a `&str`, or implements this trait by hand. A struct with serde's `flatten`, `tag` or `untagged` is buffered
+/// as a whole.
+///
+/// # States that serde changes
+/// A projection is rebuilt at each start if its checkpoint may differ from its state. That happens if the state has:
+///
+/// - a field with `#[serde(skip)]` or `skip_serializing`. Compute such a field with `#[serde(from = "…")]` instead;
+/// - a value with `serialize_with` and no `deserialize_with`;
+/// - an `untagged` enum whose variants are written alike, such as `Cents(u32)` and `Points(u32)`;
+/// - another `Debug` output after it is read back.
+///
+/// Without `Debug`, the node may miss a skipped or converted field. Once events are forgotten, it may miss a new field
+/// even with `Debug`.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a projection",
     note = "put `#[projection(name = \"…\", version = 1)]` on the impl block with its event methods"

@@ -259,8 +259,30 @@ tuple_keys!(A 0, B 1, C 2, D 3);
 
 /// A key and a value that mark events of any stream: `#[event(tag = customer_id)]`.
 ///
-/// A handler that reads a view calls `tx.require(tag)`. Its effect then conflicts if an event with the tag is
-/// newer than the view. (Dynamic consistency boundaries: Sara Pellegrini, "Killing the aggregate", 2023.)
+/// A handler that decides from a read model adds an append condition with `tx.require(tag)`. Its transaction then
+/// conflicts if an event with the tag is newer than the read model. (Dynamic consistency boundaries: Sara Pellegrini,
+/// "Killing the aggregate", 2023.)
+///
+/// A tag is named after its field. So if another event calls the customer `buyer`, require both tags. Values are
+/// compared exactly: to ignore case, tag a field that has the value in lower case.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Clone, Default)]
+/// # struct Order;
+/// # #[aggregate(name = "order")]
+/// # impl Order { fn placed(&mut self, _event: &Placed) {} }
+/// #[derive(Event, Serialize, Deserialize)]
+/// #[event(name = "order.placed", stream = Order, key = order, tag = customer)]
+/// struct Placed { order: Uuid, customer: String }
+///
+/// fn place(customer: String, tx: &mut Tx) {
+///     tx.require(Tag::new("customer", &customer));
+///     // Count the customer's open orders in a read model here, and reject one too many.
+///     tx.append(Placed { order: tx.new_id(), customer });
+/// }
+/// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tag(Arc<str>);
 

@@ -173,6 +173,28 @@ impl<T: TableProjection> Table<T> {
     ///
     /// The rows are at least as new as the position that the caller of the service has seen.
     ///
+    /// # Lists and parts
+    /// - Over no rows, the aggregates of PostgreSQL return null, which only an `Option` accepts. `array(select tag from
+    ///   …)` returns an empty list.
+    /// - A column with stored JSON works too. Wrap SQLite's binary JSON in `json(…)`.
+    /// - In PostgreSQL's JSON, a `Timestamp` needs a `timestamptz`.
+    /// - An `untagged` enum gets a value as the database returns it, so 1 stays a number.
+    /// - A map alone stands for the whole row. To read one column as a map, use a tuple: `(BTreeMap<String, u32>,)`.
+    /// - If the only column is a JSON object, and no field has its name, it is the whole struct. A struct with a
+    ///   flattened part needs a tuple for that.
+    ///
+    /// With `#[serde(flatten)]`, `tag` or `untagged`, serde hides the types of the fields. Prefer a nested field, which
+    /// has none of these limits:
+    ///
+    /// - Each column that is converted costs about two more reads of each row in memory.
+    /// - Within JSON, a `bool` must be `true` or `false`, also for an `untagged` enum that tries a `bool` first. In
+    ///   SQLite, write `json(iif(mine, 'true', 'false'))`.
+    /// - In PostgreSQL, gather objects with `json_agg`, since an `array_agg` of objects is an error.
+    /// - Other errors may not name their column. A flattened `Option` is `None` after them, as always in serde.
+    ///
+    /// A list can also be a parameter. Write `tag in (select value from json_each($1))` in SQLite, and `tag = any($1)`
+    /// in PostgreSQL. Pass a list of structs as the text of its JSON.
+    ///
     /// # Errors
     /// When the query is invalid, a row cannot be read as an `R`, the result is too large, or the node is too busy.
     /// When the table has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
@@ -229,6 +251,24 @@ impl<T: TableProjection> Table<T> {
     /// The reply has a `next` exactly if more rows follow. That cursor has the sort values of the last row, so it works
     /// on any node, and inserts and deletes do not shift the next page. A client can read these values. A page ends
     /// early rather than exceed 16 MiB, separate rows with equal sort values, or have a very long cursor.
+    ///
+    /// # The order
+    /// A sort column may have `desc`, `nulls first` or `nulls last`. By default, null is first in SQLite and last in
+    /// PostgreSQL. To order by an expression, select it under a name.
+    ///
+    /// A page is fast if an SQL index has the columns that the `where` compares with `=`, followed by those of the
+    /// order. If the order mixes directions or has a `collate`, so must the index. Gather a list in a subquery of the
+    /// selected columns: with `group by`, the database may read all remaining rows for each page.
+    ///
+    /// # Cursors
+    /// A cursor belongs to the version of the table, the text of the query from its `from` on, and the parameters. A
+    /// client can replace its sort values, which reach the database only as parameters.
+    ///
+    /// A cursor has two characters for each byte of these values. If they exceed about 500 bytes, the page ends at an
+    /// earlier row with shorter values, if it has one. The server refuses a URL of 64 KiB, and nginx by default one of
+    /// 8 KiB. So sort a long text by its beginning: select `substr(name, 1, 100) as sorted`.
+    ///
+    /// A single row of more than 16 MiB fails with `answer-too-large`.
     ///
     /// # Errors
     /// An [invalid message](Fault::invalid) if `page.after` is no cursor of this query with these `params`; only times

@@ -43,8 +43,32 @@ use crate::{
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
 ///
-/// A handler may run several times for one command, but its effect is recorded once. Every attempt gets the
+/// A handler may run several times for one command, but only one attempt commits. Every attempt gets the
 /// same [`new_id`](Self::new_id) and the same [`now`](Self::now). External I/O belongs in subscribers.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// struct Bank;
+///
+/// #[service]
+/// impl Bank {
+///     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+///         let account = tx.open::<Account>(&cmd.account).await?;
+///         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+///     }
+/// }
+/// ```
 pub struct Tx {
     shared: Arc<TxState>,
     /// Counts the generated ids. Atomic, so that `new_id` can be called in the arguments of another method.
@@ -226,6 +250,9 @@ impl Tx {
     /// events can have, such as a misspelt one, is the finding `tag-unmatched` of the node's health.
     ///
     /// Reading a view alone adds no condition: two commands may decide from the same state (write skew).
+    ///
+    /// Tag each event that changes the decision. The condition also covers the reads of a spawned task, if that uses
+    /// the read models, clients or node handle of the handler's service.
     pub fn require(&mut self, tag: Tag) {
         let after = self.shared.views;
         let mut staged = self.shared.staged();

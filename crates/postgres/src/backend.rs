@@ -28,6 +28,15 @@ const VARIABLE: &str = "DATABASE_URL";
 /// let tables = Postgres::new("postgres://shop:secret@db.example.com/shop?sslmode=require");
 /// assert_eq!(format!("{tables:?}"), "Postgres(db.example.com:5432/shop)");
 /// ```
+///
+/// # The SQL of tables
+/// - `insert or replace` exists only in SQLite. In `on conflict … do update`, name the table before the old value:
+///   `sales.cents + excluded.cents`.
+/// - A text value can be a date, a `numeric`, JSON or an enum. Where PostgreSQL cannot infer the type, write it:
+///   `$1::bigint`. A text with a NUL character makes a dead letter.
+/// - A list becomes an array where the statement expects one, and otherwise JSON.
+/// - In a result, a `numeric` such as a `sum` is an integer if it is whole, and otherwise the nearest `f64`. JSON and
+///   dates are texts, times have milliseconds, and an array is a list. Cast other types: `duration::text`.
 #[derive(Clone)]
 pub struct Postgres {
     /// The location, or the reason why the URL is invalid.

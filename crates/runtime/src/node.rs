@@ -104,6 +104,36 @@ use crate::{Asking, Client, ClusterView, Limits, Sending};
 ///
 /// Clones are cheap and refer to the same node. The node runs until [`shutdown`](Self::shutdown), which lets the calls
 /// in flight complete. Dropping the last clone also stops the node, but at once.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().service(|_| Bank).start().await?;
+/// assert_eq!(node.send(Deposit { account: 7, cents: 250 }).key("d-1").await, Ok(250));
+/// node.shutdown().await;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone)]
 pub struct Node(pub(crate) Arc<NodeInner>);
 
@@ -195,6 +225,9 @@ impl Node {
     ///
     /// An ephemeral event is delivered to the subscribers of this node before this returns. Any other event is appended
     /// to its stream, whatever version the stream has.
+    ///
+    /// A recorded event is refused with `unreadable` if its aggregate could not fold it, as the cancellation of an
+    /// order that does not exist.
     ///
     /// # Errors
     /// When the event was not recorded, or a subscriber of an ephemeral event failed. The other subscribers

@@ -12,6 +12,12 @@ use crate::store::SqliteStore;
 ///
 /// The file of the table `sales` is `sales.VERSION-INCARNATION.db`. It may be removed while the node is stopped: the
 /// next start makes it again. A damaged file is replaced at the start, and kept as `….damaged`.
+///
+/// Temporary tables and attached files are not available after a restart. A file of up to 16 MiB is checked against its
+/// checksum at the start, and each file in the background.
+///
+/// Folds sort in memory. Large sorts of a query use files in `SQLITE_TMPDIR`, `TMPDIR`, a temporary directory of the
+/// system or the working directory. If none is writable, all SQLite connections of the process use `tables`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sqlite;
 

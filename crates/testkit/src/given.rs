@@ -36,6 +36,33 @@ pub fn given() -> Given {
 /// Events are recorded as in a journal: in their format, with the next position, the next version of their
 /// stream, and the [time](Self::at) at which they are added. Several commands can be tested from one
 /// `Given`.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// let past = catga_testkit::given().event(Deposited { account: 7, cents: 100 }).principal("ann");
+///
+/// assert_eq!(past.state::<Account>(&7).map(|account| account.cents), Some(100));
+/// past.when(&Bank, Deposit { account: 7, cents: 30 }).then_reply(130);
+/// ```
 #[derive(Clone, Debug)]
 pub struct Given {
     pub(crate) past: PastEvents,

@@ -163,6 +163,8 @@ impl Golden {
 
     /// Reads all files, and writes those that are missing.
     ///
+    /// Of the event in each file, only `payload` is decoded.
+    ///
     /// # Panics
     /// In these cases; the message lists all problems and their fixes:
     ///

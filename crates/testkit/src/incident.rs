@@ -25,6 +25,9 @@ impl Given {
     /// # }
     /// ```
     ///
+    /// A projection gets only the exported streams. `Private` values are readable in the file. Later releases of the
+    /// testkit can still read the file.
+    ///
     /// # Panics
     /// If the file cannot be read, or events have been given before.
     #[must_use]

@@ -56,6 +56,8 @@ use crate::{Given, block_on};
 ///     .publish_after(Duration::from_hours(47), Paid { invoice: 7 })
 ///     .then_each(|end| assert_eq!(end.answer(), &Ok(true)));
 /// ```
+///
+/// In a debug build, 100 virtual days cost each run about half a second.
 #[must_use = "nothing runs yet: go on with `.then_each(…)`"]
 pub struct SagaTest<S, C> {
     scenario: Scenario,
@@ -163,8 +165,12 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         self
     }
 
-    /// Adds a run for each failure of each step and compensation, for a crash before and after each effect, and for a
+    /// Adds a run for each failure of each step and compensation, for a crash before and after each commit, and for a
     /// cancel at each. `docs/reference/testkit.md` lists them.
+    ///
+    /// A failing step is given up when its `within` expires. Without `within`, its saga is cancelled after 10 minutes.
+    /// Steps and compensations that run only after a fault get faults too, up to three in a run. The same applies in
+    /// child sagas. The service outlives crashes, and its subscribers get the given events too.
     pub fn with_every_fault(mut self) -> Self {
         self.search.has_every_fault = true;
         self

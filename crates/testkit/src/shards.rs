@@ -13,6 +13,47 @@ use catga_runtime::{Backend, Builder, Import, Node, Shards, StartError};
 use parking_lot::Mutex;
 
 /// One node for each shard, connected in memory. A method panics if no shard has its `number`.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// use catga::applications::{Export, Import, Shards};
+/// use catga_testkit::{ShardCalls, TestShards};
+///
+/// contract! { BankApi: Deposit }
+///
+/// let shards = || Shards::hashed("accounts", 3).key(|it: &Deposit| it.account).streams::<Account>();
+///
+/// catga_testkit::run(1, async |host| {
+///     let program = |number, calls: ShardCalls| {
+///         Catga::builder()
+///             .host(host.clone())
+///             .service(|_| Bank)
+///             .shard(number, Import::sharded(shards(), |_| calls.clone()).contract::<BankApi>())
+///             .export(Export::new().contract::<BankApi>().trusted_shards(&shards()).caller("shop").over(calls))
+///     };
+///     let bank = TestShards::start(shards(), program).await.expect("they start");
+///     assert_eq!(bank.node(0).send(Deposit { account: 7, cents: 30 }).await, Ok(30));
+/// });
+/// ```
 #[derive(Debug)]
 pub struct TestShards {
     shards: Shards,

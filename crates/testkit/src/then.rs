@@ -12,10 +12,40 @@ use catga_core::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
 use crate::given::Given;
 
 /// The result of the command under test: its answer, the events that it recorded, and the conditions of its
-/// effect.
+/// transaction.
 ///
 /// Each `then_…` method checks one thing and returns the result. If the check fails, it panics with the
 /// expected and the actual value.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// catga_testkit::given()
+///     .when(&Bank, Deposit { account: 7, cents: 30 })
+///     .then_reply(30)
+///     .then_events([Deposited { account: 7, cents: 30 }])
+///     .and()
+///     .when(&Bank, Deposit { account: 7, cents: 5 })
+///     .then_reply(35);
+/// ```
 #[derive(Debug)]
 pub struct Then<R, E> {
     /// The name of the command or function under test, for panic messages.

@@ -32,6 +32,17 @@ use crate::tasks::{SpawnedTask, Tasks};
 ///
 /// [`run`](crate::run()) creates a machine. In a `#[tokio::test(start_paused = true)]`, use
 /// [`new`](Self::new).
+///
+/// # Example
+/// ```
+/// use std::time::Duration;
+///
+/// catga_virtual_host::run(7, async |host| {
+///     let start = host.wall();
+///     host.advance(Duration::from_secs(86_400)).await; // at once
+///     assert_eq!(host.wall(), start + Duration::from_secs(86_400));
+/// });
+/// ```
 pub struct VirtualHost {
     seed: u64,
     /// Only for clocks and connections: tasks must be tracked.

@@ -32,6 +32,8 @@ const LAYOUT: u8 = 1;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Each starting node checks that it has the root keys of the other nodes.
 pub struct RootKeys(Vec<RootKey>);
 
 struct RootKey {

@@ -34,6 +34,15 @@ const LEAD: u8 = 1;
 /// A value by which an index orders its entries: text, a number, `bool`, `Uuid`, `Timestamp` or `Duration`.
 ///
 /// `#[derive(Id)]` implements it for a newtype, and `#[derive(IndexKey)]` for an enum without fields or a struct.
+///
+/// # Example
+/// ```
+/// use catga::IndexKey;
+///
+/// /// An index lists `Low` first, as a derived `Ord` would.
+/// #[derive(IndexKey, Clone, Copy)]
+/// enum Priority { Low, Normal, Urgent }
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be a value of an index",
     note = "use text, a number, `bool`, `Uuid` or `Timestamp`, or put `#[derive(catga::IndexKey)]` on your enum or struct",

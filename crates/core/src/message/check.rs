@@ -1,6 +1,22 @@
 use crate::{Fault, FieldFault};
 
 /// All invalid fields that [`Message::check`](crate::Message::check) has found.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// #[derive(Command, Serialize, Deserialize)]
+/// #[command(name = "order.place", check = check_order)]
+/// struct Place { quantity: u32 }
+///
+/// fn check_order(place: &Place, faults: &mut FieldFaults) {
+///     faults.require(place.quantity > 0, "quantity", "must be at least 1");
+/// }
+///
+/// let mut faults = FieldFaults::default();
+/// check_order(&Place { quantity: 0 }, &mut faults);
+/// assert!(!faults.is_empty());
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldFaults(Vec<FieldFault>);
 

@@ -7,6 +7,30 @@ use crate::{DecodeError, Format};
 /// `#[derive(Past)]` implements it. An event lists its past schemas in `#[event(past = PlacedV1)]`, and readers
 /// get recorded events upcast to the current one. A command lists its own in `past`, and those of its reply in
 /// `past_reply`.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Clone, Default)]
+/// # struct Order;
+/// # #[aggregate(name = "order")]
+/// # impl Order { fn placed(&mut self, _event: &Placed) {} }
+/// use catga::Past;
+///
+/// #[derive(Event, Serialize, Deserialize)]
+/// #[event(name = "order.placed", version = 2, stream = Order, key = order, past = PlacedV1)]
+/// struct Placed { order: u64, cents: u64 }
+///
+/// #[derive(Past, Deserialize)]
+/// #[past(name = "order.placed", version = 1)]
+/// struct PlacedV1 { order: u64, euros: u64 }
+///
+/// impl From<PlacedV1> for Placed {
+///     fn from(past: PlacedV1) -> Self {
+///         Self { order: past.order, cents: past.euros * 100 }
+///     }
+/// }
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a past schema of an event",
     note = "derive `Past` on `{Self}`: `#[derive(Past, Deserialize)]` with `#[past(name = \

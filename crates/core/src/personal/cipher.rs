@@ -79,6 +79,17 @@ impl fmt::Display for CipherError {
 impl std::error::Error for CipherError {}
 
 /// A person whose data can be encrypted and decrypted.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// use catga::Personal;
+///
+/// async fn encrypt_name(customer: u64, name: String, tx: &mut Tx) -> Result<Personal<String>, Fault> {
+///     let person = tx.person(&("customer", customer)).await?;
+///     person.encrypt(&name)
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Person {
     id: PersonId,

@@ -34,6 +34,25 @@ impl Drop for Reading {
 /// Read access to a projection on this node. Clones are cheap.
 ///
 /// The projection is read in closures, so that no lock is held across an `.await`. A closure may read views too.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Debug, Default, Serialize, Deserialize)]
+/// # struct Total { cents: u64 }
+/// # #[projection(name = "total")]
+/// # impl Total { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// // A service gets its view from `wiring.projection()`. A test can make one.
+/// let total = View::of(Total { cents: 250 });
+/// assert_eq!(total.read(|total| total.cents), Ok(250));
+/// ```
 pub struct View<P>(Arc<ViewCell<P>>, ViewSet);
 
 impl<P: Projection> View<P> {

@@ -27,6 +27,19 @@ pub trait Layer: Send + Sync + 'static {
 }
 
 /// A call inside a [`Layer`].
+///
+/// # Example
+/// ```
+/// # use catga::{Call, Layer};
+/// struct Logged;
+///
+/// impl Layer for Logged {
+///     async fn around<C: Call>(&self, call: C) -> C::Outcome {
+///         println!("{} by {:?}", call.name(), call.context().principal);
+///         call.proceed().await
+///     }
+/// }
+/// ```
 pub trait Call: Sized + Send {
     /// The command, query or event.
     type Message: Message;
@@ -59,6 +72,18 @@ pub trait Call: Sized + Send {
 }
 
 /// The result of a call inside a [`Layer`].
+///
+/// # Example
+/// ```
+/// # use catga::{Call, Fault, Layer, Settled};
+/// struct Closed;
+///
+/// impl Layer for Closed {
+///     async fn around<C: Call>(&self, _call: C) -> C::Outcome {
+///         C::Outcome::fault(Fault::denied("the shop is closed"))
+///     }
+/// }
+/// ```
 pub trait Settled: Send {
     /// Success, rejection or fault.
     fn class(&self) -> Class<'_>;

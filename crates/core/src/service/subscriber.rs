@@ -107,6 +107,28 @@ pub enum OnFailure {
 }
 
 /// One delivery of one event to one subscriber.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # async fn send_receipt(_cents: u64, _key: &str) -> std::io::Result<()> { Ok(()) }
+/// struct Receipts;
+///
+/// #[service]
+/// impl Receipts {
+///     #[subscriber(name = "receipts", each = "cluster", from = "now")]
+///     async fn mail(&self, event: &Deposited, delivery: &Delivery) -> std::io::Result<()> {
+///         send_receipt(event.cents, &delivery.idempotency_key()).await
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Delivery {

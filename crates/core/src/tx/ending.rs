@@ -65,6 +65,8 @@ impl<A: Aggregate> Loaded<A> {
     ///     Ok(())
     /// }
     /// ```
+    ///
+    /// Read models and subscribers get this event like any other, and `RecordedEvent::boundary` recognizes it.
     pub fn end<E: StreamEvent<Stream = A>>(&mut self, event: E)
     where
         A: Folds<E>,

@@ -33,7 +33,11 @@ impl Tx {
     /// It is a UUID of version 7: the time [`now`](Self::now), and 74 bits that no caller can predict. Make tokens in
     /// commands: the ids of a subscriber must survive a restore, so the owner of a backup can compute them.
     ///
-    /// On hashed shards, the id is a key of the shard that runs the handler.
+    /// On hashed shards, the id is a key of the shard that runs the handler. That leaves fewer unpredictable bits: 72
+    /// with four shards, and 64 with 1,024.
+    ///
+    /// All attempts of one call get the same ids, also at the next leader. In the testkit, the ids follow from the
+    /// seed. For sequential numbers, keep a counter in an aggregate.
     pub fn new_id<T: From<Uuid>>(&self) -> T {
         self.accepted_uuid().into()
     }

@@ -9,7 +9,25 @@ use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
 ///
 /// A transaction can have several at the same time. Two of the same stream do not see each other's events until they
-/// emit one themselves.
+/// emit one themselves. So decide from the one that was loaded last.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// async fn add_interest(id: u64, tx: &mut Tx) -> Answer<()> {
+///     if let Some(mut account) = tx.load::<Account>(&id).await? {
+///         account.emit(Deposited { account: id, cents: account.cents / 100 });
+///     }
+///     Ok(())
+/// }
+/// ```
 pub struct Loaded<A> {
     pub(super) state: Arc<A>,
     /// A state before its first event. It stands in while `state` is folded, so that further events need no copy.

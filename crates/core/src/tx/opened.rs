@@ -6,6 +6,23 @@ use crate::{Aggregate, Fault, Folds, StreamEvent, StreamName};
 use std::sync::Arc;
 
 /// The stream of an aggregate that a transaction has [opened](crate::Tx::open): it may not exist yet.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// async fn deposit(id: u64, cents: u64, tx: &mut Tx) -> Answer<u64> {
+///     let opened = tx.open::<Account>(&id).await?;
+///     let bonus = if opened.state().is_none() { 500 } else { 0 };
+///     Ok(opened.emit(Deposited { account: id, cents: cents + bonus })?.cents)
+/// }
+/// ```
 pub struct Opened<A> {
     pub(super) loaded: Option<Loaded<A>>,
     pub(super) stream: StreamName,

@@ -38,6 +38,23 @@ const LOG_TARGET: &str = "catga_runtime::command::people";
 ///
 /// A service gets this handle from [`Wiring::people`](crate::Wiring::people), and other code from
 /// [`Node::people`](crate::Node::people).
+///
+/// # Example
+/// ```
+/// use catga::admin::People;
+/// use catga::{Fault, Personal};
+///
+/// async fn greeting(people: &People, name: &Personal<String>) -> Result<String, Fault> {
+///     Ok(match people.decrypt(name).await? {
+///         Some(name) => format!("Dear {name}"),
+///         None => "Dear customer".to_owned(),
+///     })
+/// }
+///
+/// async fn erase_customer(people: &People, customer: u64) -> Result<(), Fault> {
+///     people.erase(&("customer", customer), "letter of 3 May").await
+/// }
+/// ```
 #[derive(Clone)]
 pub struct People(pub(crate) Late<dyn Running>);
 

@@ -51,9 +51,38 @@ use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
 /// Builds and starts a node.
 ///
 /// A layer wraps the services and subscribers that are added after it; the first layer is the outermost. A layer that
-/// is added after the last service wraps nothing, which the node reports as the finding `layer-unused`.
+/// is added after the last service wraps nothing, which the node reports as the health warning `layer-unused`.
 ///
 /// [`start`](Self::start) reports all configuration errors at once.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().name("node2").service(|_| Bank).start().await?;
+/// assert!(node.handles::<Deposit>());
+/// # Ok(())
+/// # }
+/// ```
 pub struct Builder<B = Memory, E = Identity, H = Identity> {
     options: Options,
     backend: B,
@@ -298,6 +327,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// let builder = Catga::builder().index(EMAILS);
     /// ```
+    ///
+    /// Each balanced node must declare all indexes. After a module has moved out, both applications must declare all
+    /// indexes of the monolith. If dozens of indexes are new at once, their first uses may fail with `contention`.
     #[must_use]
     pub fn index(mut self, index: impl Into<IndexName>) -> Self {
         let index = index.into();

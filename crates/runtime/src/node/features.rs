@@ -82,7 +82,12 @@ impl Node {
     /// Imports [portable events](crate::Builder::portable_events) from JSON lines, with their original times.
     ///
     /// The journal keeps the progress of the import under `name` for ever. A repeated import checks and skips the lines
-    /// that are already recorded under that name, so give each input a name of its own.
+    /// that are already recorded under that name, so give each input a name of its own. The input must begin with
+    /// those lines, and may have further ones.
+    ///
+    /// On one of several shards, the lines of an export are appended to no stream that has events from elsewhere: the
+    /// import fails with `payload-mismatch`. `EventImport::check` and the command `events import-lines` check a whole
+    /// file first, and a pipe batch by batch. That check ends at the first line without `stream`.
     pub fn import_events(&self, name: &str) -> EventImport<'static> {
         EventImport::to(Box::new(self.clone()), name)
     }

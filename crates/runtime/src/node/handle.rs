@@ -11,6 +11,43 @@ use crate::node::NodeInner;
 ///
 /// [`Wiring::node_handle`](crate::Wiring::node_handle) returns the handle while the service is built, and so before the
 /// node has started.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "customer.welcome", reply = u64)]
+/// # struct Welcome { account: u64 }
+/// struct Customers { node: catga::NodeHandle }
+///
+/// #[service]
+/// impl Customers {
+///     async fn welcome(&self, Welcome { account }: Welcome) -> Answer<u64> {
+///         let node = self.node.get()?;
+///         node.send(Deposit { account, cents: 500 }).key(format!("welcome-{account}")).await
+///     }
+/// }
+///
+/// let builder = Catga::builder().service(|_| Bank).service(|wiring| Customers { node: wiring.node_handle() });
+/// ```
 #[derive(Clone)]
 pub struct NodeHandle(pub(crate) Late<NodeInner>);
 

@@ -55,6 +55,21 @@ use crate::history::events::caller_has_tx;
 ///     Ok(())
 /// }
 /// ```
+///
+/// A handler does not see the events of its own `Tx` here. `get` never waits for the indexes: if they lack the current
+/// state, it folds the stream. A list fails with `internal` unless a service has these states, or the builder declares
+/// the aggregate.
+///
+/// # Shards and copied streams
+/// A list has the aggregates of one shard, which the program declares with `Shards::list`. Another shard refuses its
+/// cursors, so keep a cursor for each shard. Reads fail for streams that are copied from another application, since a
+/// copy may lack events. Use a projection or a table for those.
+///
+/// # States that are not stored
+/// The indexes store no state that serde changes, or that exceeds 16 MiB. The node logs one warning, and folds the
+/// whole stream for each change and each list that has the state. The results stay right, but are slower. Derive
+/// `PartialEq` or `Debug` for the state, so that the node can compare it with its decoded copy. It prefers `PartialEq`,
+/// so an implementation by hand must compare all fields.
 pub struct States<A> {
     source: StateSource,
     aggregate: PhantomData<fn() -> A>,

@@ -27,6 +27,25 @@ const CHECKED_MAX: u64 = 16_384;
 /// Yields the recorded events, and then new events. Returned by [`Events::live`].
 ///
 /// It implements `Stream` of the futures crates. It also has its own [`next`](Self::next), which needs no import.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// async fn print_deposits(node: &Node) -> Result<(), Fault> {
+///     let mut deposits = node.events().of::<Deposited>().live();
+///     while let Some(event) = deposits.next().await {
+///         println!("a deposit at {}", event?.meta.at);
+///     }
+///     Ok(())
+/// }
+/// ```
 pub struct LiveEvents(Pin<Box<dyn Stream<Item = Result<RecordedEvent, Fault>> + Send>>);
 
 /// Buffers one page of events, and reads the next page on demand.

@@ -48,6 +48,33 @@ struct StreamHistory {
 type Fold<'a> = dyn FnMut(&RecordedEvent) -> Result<(), FoldError> + Send + 'a;
 
 /// A point in the history of an aggregate.
+///
+/// A handler with a `Tx` that reads `At::Latest` raises the health warning `state-unguarded`, since the read adds no
+/// condition. If its decision needs none, write `At::Position(node.position())`.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// use catga::history::At;
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().start().await?;
+/// node.append([5, 20].map(|cents| Deposited { account: 7, cents })).await?;
+///
+/// let states = node.state::<Account>(&7);
+/// assert_eq!(states.at(At::Version(1)).await?.state.cents, 5);
+/// assert_eq!(states.at(At::Latest).await?.state.cents, 25);
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum At {

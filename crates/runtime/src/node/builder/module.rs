@@ -15,6 +15,36 @@ use crate::node::modules::ModuleParts;
 use crate::{Backend, Memory, Schedule, StartFault, Wiring};
 
 /// Collects the services, subscribers, schedules and layers of one [module](Builder::module).
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// use catga::{Layer, Module};
+///
+/// fn banking<E: Layer, H: Layer>(module: Module<E, H>) -> Module<E, H> {
+///     module.service(|_| Bank)
+/// }
+///
+/// let builder = Catga::builder().module("banking", banking);
+/// ```
 #[must_use = "a module has only what its function returns"]
 pub struct Module<E = Identity, H = Identity>(Builder<Memory, E, H>);
 

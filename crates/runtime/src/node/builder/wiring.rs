@@ -34,6 +34,34 @@ use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault, State
 /// services.
 ///
 /// The node folds each projection once, for all services that read it.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Debug, Default, Serialize, Deserialize)]
+/// # struct Total { cents: u64 }
+/// # #[projection(name = "total")]
+/// # impl Total { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # use catga::States;
+/// # #[derive(Query, Serialize, Deserialize)]
+/// # #[query(name = "total.get", reply = u64)]
+/// # struct GetTotal {}
+/// # #[service]
+/// # impl Reports {
+/// #     async fn total(&self, _query: GetTotal) -> Answer<u64> { Ok(self.total.read(|total| total.cents)?) }
+/// # }
+/// struct Reports { accounts: States<Account>, total: View<Total> }
+///
+/// let builder = Catga::builder()
+///     .service(|wiring| Reports { accounts: wiring.states(), total: wiring.projection() });
+/// ```
 pub struct Wiring {
     /// The state of each projection and table, keyed by its type. All services that ask for the same type share it.
     shared_views: TypeMap,

@@ -16,6 +16,34 @@ use crate::node::NodeInner;
 /// Set [options](CallOptions) such as a key, and await it.
 ///
 /// If the future is dropped, the events may still be recorded. Retry the append with the same key to find out.
+///
+/// An append has at least one event, and at most `limits.command_bytes`. Its events are decoded together, so very large
+/// appends can slow each load of their stream.
+///
+/// # Retries
+/// All streams share the keys of appends. A retry with the same key and events gets the first result, whatever version
+/// or token it names. Other events, or another `original_time`, fail with `payload-mismatch`. So can the same events,
+/// if their type or the order of a `HashMap` has changed. Read the stream before you use a new key.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().start().await?;
+/// let deposits = [5, 20].map(|cents| Deposited { account: 7, cents });
+/// let appended = node.append(deposits).expect(0).key("statement-17").await?;
+/// assert_eq!(appended.version, 2);
+/// # Ok(())
+/// # }
+/// ```
 #[must_use = "events that are not awaited are not recorded"]
 pub struct Appending<'a, S> {
     node: &'a NodeInner,

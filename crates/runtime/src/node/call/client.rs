@@ -10,6 +10,36 @@ use crate::{Node, NodeHandle};
 ///
 /// `Client<Orders>` is a client of the service `Orders`. If callers should not depend on the service's crate, declare a
 /// contract in a separate crate and use that instead.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "account.deposited", stream = Account, key = account)]
+/// # struct Deposited { account: u64, cents: u64 }
+/// # #[derive(Clone, Default)]
+/// # struct Account { cents: u64 }
+/// # #[aggregate(name = "account")]
+/// # impl Account { fn deposited(&mut self, event: &Deposited) { self.cents += event.cents; } }
+/// # #[derive(Command, Serialize, Deserialize)]
+/// # #[command(name = "account.deposit", reply = u64)]
+/// # struct Deposit { account: u64, cents: u64 }
+/// # struct Bank;
+/// # #[service]
+/// # impl Bank {
+/// #     async fn deposit(&self, cmd: Deposit, tx: &mut Tx) -> Answer<u64> {
+/// #         let account = tx.open::<Account>(&cmd.account).await?;
+/// #         Ok(account.emit(Deposited { account: cmd.account, cents: cmd.cents })?.cents)
+/// #     }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> catga::Result<()> {
+/// let node = Catga::builder().service(|_| Bank).start().await?;
+/// let bank: Client<Bank> = node.client();
+/// assert_eq!(bank.send(Deposit { account: 7, cents: 250 }).await, Ok(250));
+/// # Ok(())
+/// # }
+/// ```
 pub struct Client<C> {
     node: NodeRef,
     contract: PhantomData<fn(C)>,

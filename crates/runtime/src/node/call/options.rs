@@ -47,6 +47,8 @@ pub trait CallOptions: Sized {
     }
 
     /// Sets the authenticated caller.
+    ///
+    /// A call from a handler then inherits neither the tenant nor the grants of the current caller.
     #[must_use]
     fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {
         let context = self.context_mut();

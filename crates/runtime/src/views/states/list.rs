@@ -29,6 +29,42 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 ///
 /// Each read waits until the indexes have all that this node has applied. It fails with `position-not-reached` while
 /// they are being built, and with `unreadable` if it meets a stream that cannot be folded.
+///
+/// # Order
+/// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
+/// - Integers, times, `Uuid` and `bool` ascend, with `false` first.
+/// - Floats ascend. Both zeros are equal, and NaN is last. Select an `f32` by an `f32`, such as `4.7_f32`.
+/// - Tuples and types with `#[derive(IndexKey)]` have the order of a derived `Ord`.
+/// - A value in a `std::cmp::Reverse` descends, also as one part of a tuple.
+///
+/// Among equal values, an aggregate takes its place by its creation, and not by the time at which its value has
+/// changed. After `begin_again`, it counts as created by that event. After `end`, it is in no list.
+///
+/// # Example
+/// ```
+/// # use catga::prelude::*;
+/// # use catga::States;
+/// # #[derive(Event, Serialize, Deserialize)]
+/// # #[event(name = "order.placed", stream = Order, key = id)]
+/// # struct Placed { id: u64, customer: String, cents: u32 }
+/// # #[derive(Clone, Serialize, Deserialize)]
+/// # struct Order { customer: String, cents: u32 }
+/// #[aggregate(name = "order")]
+/// impl Order {
+///     fn placed(event: &Placed) -> Self {
+///         Self { customer: event.customer.clone(), cents: event.cents }
+///     }
+///
+///     #[index]
+///     fn spending(&self) -> (&str, u32) {
+///         (&self.customer, self.cents)
+///     }
+/// }
+///
+/// async fn largest_orders_of_ann(orders: &States<Order>) -> Result<Vec<Order>, Fault> {
+///     orders.by(Order::SPENDING).is("ann").range(1_000..).rev().take(3).await
+/// }
+/// ```
 #[must_use = "nothing is read before `page`, `take`, `first` or `count`"]
 pub struct List<A, Parts> {
     untyped: UntypedList,
