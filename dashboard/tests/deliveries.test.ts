@@ -176,8 +176,8 @@ flow('sends are filtered, and a repeated compensation names its saga', async ({ 
   assert.equal(link, '#/sagas/run?command=order.place&key=o-7');
   await check(page);
 
-  await page.getByLabel('Show the sends of').selectOption('order.place');
-  await page.getByText('No send of order.place is waiting').waitFor();
+  await page.getByLabel('Show the jobs of').selectOption('order.place');
+  await page.getByText('No job of order.place is waiting').waitFor();
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await page.close();
 });
@@ -204,7 +204,7 @@ flow('an operator pauses the mails and resumes them', async ({ open, check, clus
     .getByRole('button', { name: 'Resume' })
     .boundingBox();
   assert.ok(buttons && buttons.x + buttons.width <= 390);
-  for (const hasText of [/the sends of mail.voucher[^]*is down/, /the subscriber confirmations/]) {
+  for (const hasText of [/the jobs of mail.voucher[^]*is down/, /the subscriber confirmations/]) {
     const notice = page.getByRole('status').filter({ hasText });
     await notice.getByRole('button', { name: 'Resume' }).click();
     await dialog.getByRole('button', { name: 'Resume' }).click();

@@ -17,7 +17,7 @@ flow('each screen is translated, accessible and fits 800 pixels', async ({ open,
 
 flow('a viewer opens each of its views without a rejected request', async ({ open, check }) => {
   const page = await open('#/', { role: 'viewer' });
-  const links = page.getByRole('navigation', { name: 'Views' }).getByRole('link');
+  const links = page.getByRole('navigation', { name: 'Screens' }).getByRole('link');
   await links.first().waitFor();
   assert.equal(await page.getByRole('search').count(), 0);
   assert.equal(await links.filter({ hasText: 'History' }).count(), 0);
