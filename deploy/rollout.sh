@@ -4,6 +4,9 @@
 #
 # Usage: [NAMESPACE=shop] rollout.sh [NAME [SECONDS]]
 # NAME is that of the StatefulSet and of its budget, and the label `app` of its pods.
+#
+# The script fails after SECONDS, by default an hour. Its user must be allowed to create `pods/eviction`, and to read
+# the pods, the StatefulSet and the budget. A pod that is replaced for another reason gets an applied change too.
 set -eu
 name=${1:-orders}
 deadline=$(($(date +%s) + ${2:-3600}))

@@ -2,7 +2,7 @@
 groups:
   - name: catga
     rules:
-      # Nodes that are down or starting report no findings.
+      # Nodes that are down or starting report no health warnings.
       - alert: CatgaNodeDown
         expr: up == 0 and on (job) (catga_applied_offset or last_over_time(catga_has_leader[7d]))
         for: 1m
@@ -38,7 +38,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has had more than 6 elections in 30 minutes, and each repeats the running jobs. Look for crashes, CPU limits, slow disks and packet loss."
-      # Early warnings: the finding `disk-space-low` leaves little time.
+      # Early alerts: the health warning `disk-space-low` leaves little time.
       - alert: CatgaDiskLow
         expr: catga_disk_free_bytes < 1024 * 1024 * 1024
         for: 1m
@@ -53,7 +53,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day."
-      # No finding covers the commands that a program sends outside its routes.
+      # No health warning covers the commands that a program sends outside its routes.
       - alert: CatgaCommandsFail
         expr: sum by (job, message) (rate(catga_commands_total{outcome="failed"}[5m])) / sum by (job, message) (rate(catga_commands_total[5m])) > 0.05
         for: 5m
@@ -61,7 +61,7 @@ groups:
           severity: critical
         annotations:
           summary: "More than 5 % of {{ $labels.message }} end in a fault. The log has the reasons."
-      # A node without operator routes has no finding `requests-failing`.
+      # A node without operator routes has no health warning `requests-failing`.
       - alert: CatgaServerErrors
         expr: sum by (job, http_route) (rate(http_server_request_duration_seconds_count{http_response_status_code=~"5.."}[5m])) / sum by (job, http_route) (rate(http_server_request_duration_seconds_count[5m])) > 0.05
         for: 5m
@@ -69,7 +69,7 @@ groups:
           severity: warning
         annotations:
           summary: "More than 5 % of the requests to {{ $labels.http_route }} get a server error."
-      # The finding `backups-failing` covers only the backups that a node makes by itself.
+      # The health warning `backups-failing` covers only the backups that a node makes by itself.
       - alert: CatgaBackupFailed
         expr: increase(catga_backups_failed_total[1h]) > 0
         labels:
@@ -92,14 +92,14 @@ groups:
           severity: warning
         annotations:
           summary: "No node of {{ $labels.job }} has a schedule of backups. Set BACKUP_DIR and BACKUP_EVERY."
-      # Advice. What needs an operator is a finding, so that the dashboard and `catga status` show it too.
+      # Advice. What needs an operator is a health warning, so that the dashboard and `catga status` show it too.
       - alert: CatgaNodeBehind
         expr: max by (job) (catga_applied_offset offset 1m) - on (job) group_right () catga_applied_offset > 0
         for: 5m
         labels:
           severity: info
         annotations:
-          summary: "{{ $labels.instance }} applies effects more than a minute after the other nodes."
+          summary: "{{ $labels.instance }} applies transactions more than a minute after the other nodes."
       - alert: CatgaCommandsSlow
         expr: histogram_quantile(0.99, sum by (le, job, message) (rate(catga_command_duration_seconds_bucket[5m]))) > 1
         for: 10m
@@ -112,13 +112,13 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "The projection {{ $labels.name }} on {{ $labels.instance }} stays more than 10,000 effects behind."
+          summary: "The projection {{ $labels.name }} on {{ $labels.instance }} stays more than 10,000 transactions behind."
       - alert: CatgaSubscriberBehind
         expr: min_over_time(catga_subscriber_behind[15m]) > 10000
         labels:
           severity: info
         annotations:
-          summary: "The subscriber {{ $labels.name }} stays more than 10,000 effects behind."
+          summary: "The subscriber {{ $labels.name }} stays more than 10,000 transactions behind."
       - alert: CatgaLogLinesLost
         expr: increase(catga_log_lines_lost_total[10m]) > 0
         labels:
@@ -139,7 +139,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.instance }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaNeedsOperator
         expr: max without (instance, pod) (catga_findings{code=~"disk-space-low|journal-degraded|member-unreachable|projection-stopped|requests-failing|sagas-paused|sagas-stuck|subscriber-paused|table-stopped"}) > 0
         keep_firing_for: 5m
@@ -147,7 +147,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaNeedsOperator
         expr: max without (instance, pod) (catga_findings{code=~"backups-failing|backups-shared|backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|downtime-not-counted|erasure-missed|event-schema-held|events-passed-over|forgetting-overdue|founds-anyway|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|memory-low|metadata-dropped|nearly-full|rehearsal-failed|restored-jobs-held|saga-missed-events|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-missed-events|subscriber-without-owner|subscribers-overlap|table-dead-letters|table-slow|traces-off|view-incomplete|work-failing|work-not-started|work-paused|work-stalled"}) > 0
         keep_firing_for: 5m
@@ -155,7 +155,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaNotice
         expr: max without (instance, pod) (catga_findings{code=~"module-degraded|spans-dropped|view-refolding"}) > 0
         keep_firing_for: 5m
@@ -163,7 +163,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "{{ $labels.job }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaNeedsProgrammer
         expr: max without (instance, pod) (catga_findings{code=~"aggregate-name-shared|call-repeated|check-panicked|command-cross-site|command-name-shared|cookie-lost|copy-incomplete|event-in-doubt|event-name-shared|event-not-imported|event-unknown|events-moved|events-unguarded|events-untagged|field-ignored|field-in-doubt|import-unerasable|index-mixed|index-undeclared|key-empty|key-guessable|key-shared|layer-unused|person-id-shared|personal-unverified|placement-undeclared|projection-large|retry-in-doubt|retry-ran-twice|saga-event-dropped|saga-event-early|saga-event-shared|saga-events-unchecked|sagas-large|schedule-skipped|send-forbidden|send-name-shared|state-unguarded|step-in-doubt|stream-shared|table-writes-outside|tag-unguarded|tag-unmatched|variants-alike|view-unproven"}) > 0
         keep_firing_for: 5m
@@ -171,7 +171,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaOtherFinding
         expr: max without (instance, pod) (catga_findings{code!~"draining|journal-stopped|journal-unavailable|node-behind|node-superseded|release-outdated|disk-space-low|journal-degraded|member-unreachable|projection-stopped|requests-failing|sagas-paused|sagas-stuck|subscriber-paused|table-stopped|backups-failing|backups-shared|backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|downtime-not-counted|erasure-missed|event-schema-held|events-passed-over|forgetting-overdue|founds-anyway|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|memory-low|metadata-dropped|nearly-full|rehearsal-failed|restored-jobs-held|saga-missed-events|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-missed-events|subscriber-without-owner|subscribers-overlap|table-dead-letters|table-slow|traces-off|view-incomplete|work-failing|work-not-started|work-paused|work-stalled|module-degraded|spans-dropped|view-refolding|aggregate-name-shared|call-repeated|check-panicked|command-cross-site|command-name-shared|cookie-lost|copy-incomplete|event-in-doubt|event-name-shared|event-not-imported|event-unknown|events-moved|events-unguarded|events-untagged|field-ignored|field-in-doubt|import-unerasable|index-mixed|index-undeclared|key-empty|key-guessable|key-shared|layer-unused|person-id-shared|personal-unverified|placement-undeclared|projection-large|retry-in-doubt|retry-ran-twice|saga-event-dropped|saga-event-early|saga-event-shared|saga-events-unchecked|sagas-large|schedule-skipped|send-forbidden|send-name-shared|state-unguarded|step-in-doubt|stream-shared|table-writes-outside|tag-unguarded|tag-unmatched|variants-alike|view-unproven"}) > 0
         keep_firing_for: 5m
@@ -179,4 +179,4 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} has the finding {{ $labels.code }}. `catga status` says where and why."
+          summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."

@@ -1,4 +1,13 @@
-//! Builds the order service with profile-guided optimization, by the steps of `docs/operate/run.md`.
+//! Builds the order service with profile-guided optimization. These steps do the same for any program:
+//!
+//! ```sh
+//! rustup component add llvm-tools
+//! HOST=$(rustc --print host-tuple)
+//! RUSTFLAGS=-Cprofile-generate=$PWD/counts cargo build --release --target $HOST
+//! # Run the program in target/$HOST/release under its usual load, and stop it with SIGTERM.
+//! $(rustc --print sysroot)/lib/rustlib/$HOST/bin/llvm-profdata merge -o load.profdata counts
+//! RUSTFLAGS=-Cprofile-use=$PWD/load.profdata cargo build --release --target $HOST
+//! ```
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,34 @@
 //! Logs, the stages of commands, and traces. `docs/operate/telemetry.md` is the manual.
+//!
+//! # Spans of a handler
+//!
+//! A handler adds spans with `tracing`, by the conventions of `tracing-opentelemetry`. They are exported with their log
+//! lines, if `RUST_LOG` enables them and the trace is sampled. The trace of a slow or failed call that was not sampled
+//! may have only its slow or failed parts.
+//!
+//! ```
+//! use catga::Context;
+//! use tracing::Instrument;
+//!
+//! async fn price(product: &str) -> u64 {
+//!     let lookup = async {
+//!         // The headers for a call of another system.
+//!         let traceparent = Context::current().trace.map(|trace| trace.to_traceparent());
+//!         let tracestate = Context::current().trace_state;
+//!         1299
+//!     };
+//!     lookup.instrument(tracing::info_span!("price", product)).await
+//! }
+//! ```
+//!
+//! # Across systems
+//!
+//! A call to another application has the span `call NAME`, with a `serve NAME` for each attempt. An outbox and an inbox
+//! have no spans of their own. An outbox publishes the `traceparent` of its event, and an inbox's command continues the
+//! trace of its message.
+//!
+//! `tracestate` travels with commands, jobs, sagas and calls. Events do not store it, so an outbox does not publish it,
+//! and a subscriber may lack it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -68,6 +98,23 @@ pub fn start_from(variables: &Environment) -> Result<Telemetry> {
 
 /// As [`start`], without the log: returns a layer for the program's own `tracing` subscriber, and its guard.
 ///
+/// Add the layer before the node starts. Your subscriber does not add `trace_id` and `correlation_id` to the lines of
+/// handlers, but can read them from `Context::current()`.
+///
+/// ```
+/// use tracing_subscriber::prelude::*;
+///
+/// fn main() -> catga::Result<()> {
+///     let (layer, _telemetry) = catga::telemetry::layer()?;
+///     // Standard error itself could block a request.
+///     let log = catga::host::BackgroundWriter::stderr()?;
+///     let lines = tracing_subscriber::fmt::layer().compact().with_writer(move || log.clone());
+///     let filter = tracing_subscriber::EnvFilter::new(catga::logging::FILTER);
+///     tracing_subscriber::registry().with(layer).with(lines).with(filter).init();
+///     Ok(())
+/// }
+/// ```
+///
 /// # Errors
 /// When no thread can be started.
 pub fn layer() -> Result<(Tracer, Telemetry)> {
@@ -88,6 +135,11 @@ pub fn layer_from(variables: &Environment) -> Result<(Tracer, Telemetry)> {
 ///
 /// Give the returned processor to the program's tracer provider, and the program's layer of `tracing-opentelemetry` to
 /// [`Tracer::around`].
+///
+/// - Use the OpenTelemetry crates that this module exports, since the versions must match.
+/// - Filter the whole subscriber. A filter on the log's layer does not apply to spans.
+/// - `OTEL_TRACES_SAMPLER` chooses which calls are traced; your own sampler does not.
+/// - `catga_spans_lost_total` does not count what your processor drops.
 ///
 /// ```
 /// use catga::telemetry::opentelemetry::trace::TracerProvider;

@@ -1,4 +1,13 @@
 //! The limits of a node. One line declares both a setting and the field of [`Limits`] that it overrides.
+//!
+//! To add a limit:
+//!
+//! 1. Check it where the input arrives, before memory is allocated for it. An option that programs set is a setting,
+//!    and belongs to [`Limits`] or to the `Server` of `catga-http`.
+//! 2. Reject input above the limit with a message that names the limit and its option.
+//! 3. Report the fill level of a table or queue as a `FillLevel`, and say in `node/health/nearly_full.rs` of the
+//!    runtime what happens at the limit.
+//! 4. Add it to `docs/reference/limits.md` if a program or a client can meet it.
 
 use std::time::Duration;
 
@@ -53,9 +62,9 @@ limits! {
     /// The backlog is the number of waiting or running durable commands. Zero disables early rejection.
     free_backlog: usize = count("1024"), "The backlog above which an overloaded node rejects early";
     /// Past it, commands wait for the table. Past twice as many, they are rejected. Zero lets a table fall behind.
-    table_lag: u64 = count("16384"), "The most effects by which a working table is behind";
+    table_lag: u64 = count("16384"), "The most transactions by which a working table is behind";
     deadline: Duration = time("10s", above_zero), "The deadline of a call that sets none";
-    visible_wait: Duration = time("1s"), "The wait for a position, or until a view shows an effect";
+    visible_wait: Duration = time("1s"), "The wait for a position, or until a read model shows a commit";
     reruns: u32 = count("32"), "How often a handler runs again after conflicts";
     /// The event then becomes a dead letter, or its subscriber pauses.
     delivery_attempts: u32 = positive("10", above_zero), "The attempts to deliver an event";
@@ -69,19 +78,19 @@ limits! {
     /// Each takes about 300 bytes. Past the limit, commands with new keys are rejected. The limit covers the keys of a
     /// node without a data directory, and keys recorded before engine version 5. All others are on disk.
     keys: usize = positive("1000000", above_zero), "The most idempotency keys in memory";
-    /// Past the limit, commands that add sends are rejected.
-    sends: usize = positive("1000000", above_zero), "The most sends that wait or are dead letters";
+    /// Past the limit, commands that add jobs are rejected.
+    sends: usize = positive("1000000", above_zero), "The most jobs that wait or are dead letters";
     /// The others wait in the journal. While all these slots are taken, each command may still run an eighth as many, as
     /// long as it stays within the limit itself.
-    sends_running: usize = positive("256", above_zero), "The most sends that run at once";
+    sends_running: usize = positive("256", above_zero), "The most jobs that run at once";
     /// A saga that waits for a timer, an event, a child or a retry does not count. Each command has a reserve, as for
     /// `sends_running`.
     sagas_running: usize = positive("4096", above_zero), "The most sagas that run steps at once";
     /// `within` replaces it for a step.
-    attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, or at a send or step without a `Tx`";
+    attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, or at a job or step without a `Tx`";
     stall_wait: Duration = time("30s", above_zero), "How long background work may be due without progress";
-    /// The send is then a dead letter, and the saga is paused or stuck.
-    retry_period: Duration = time("24h"), "How long a failing send or step is retried";
+    /// The job is then a dead letter, and the saga is paused or stuck.
+    retry_period: Duration = time("24h"), "How long a failing job or step is retried";
     /// The holder renews its leases after a third of it. It must outlast a failover of the journal.
     lease_time: Duration = time("30s", above_zero), "How long the leases of a silent process last";
     /// Its answer stays. [`Duration::MAX`] keeps everything.

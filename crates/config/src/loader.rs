@@ -49,6 +49,37 @@ impl Loader {
     }
 
     /// Declares a section of the program, such as `shop` or `modules.payments`, whose settings are the fields of `T`.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use catga_config::{Config, Secret};
+    ///
+    /// #[derive(serde::Deserialize)]
+    /// struct Shop {
+    ///     bank_url: String,
+    ///     bank_token: Secret,
+    ///     reminder: Option<Duration>,
+    /// }
+    ///
+    /// let config = Config::loader()
+    ///     .section::<Shop>("shop")
+    ///     .set("shop.bank_url", "https://bank.example")
+    ///     .variables([("CATGA__SHOP__BANK_TOKEN", "t0ps3cret"), ("CATGA__SHOP__REMINDER", "48h")])
+    ///     .load()?;
+    /// let shop: Shop = config.section("shop")?;
+    /// assert_eq!((shop.bank_token.expose(), shop.reminder), ("t0ps3cret", Some(Duration::from_hours(48))));
+    /// # Ok::<(), catga_config::ConfigError>(())
+    /// ```
+    ///
+    /// A blank variable counts as not set, but `""` in the file is a value. So reject an empty secret in the program.
+    ///
+    /// Fields may be structs, maps, lists and enums. `CATGA__SHOP__ZONES__0__NAME` sets a field of the first item of a
+    /// list. Each field can be read from a file with `_file`. A key of a map becomes lower case if only a variable sets
+    /// it.
+    ///
+    /// With serde's `flatten`, `tag` or `untagged`, spell the names of fields exactly. `_file` has no effect there. In
+    /// an untagged enum, variables are strings.
     pub fn section<T: DeserializeOwned>(mut self, path: &str) -> Self {
         let check: CheckSection = section::check::<T>;
         self.sections.push((SettingKey::parse(path), check));

@@ -11,6 +11,19 @@ use crate::server::Server;
 
 /// A replica set of MongoDB for the journal. One member is enough, and three survive a failover.
 ///
+/// The journal is in the collections `catga_APP.*`, and needs MongoDB 5.0 or later. Compression and `mongos` are not
+/// supported. The tests run on 8.3, and not on Atlas.
+///
+/// - A user needs `readWrite`, and `clusterMonitor` to check the durability.
+/// - A failover loses no command. But commands wait or fail for `electionTimeoutMillis` (10 s), and about three times
+///   as long if the primary hangs. Lower that setting, or let clients retry with the same key.
+/// - An arbiter stores nothing, so a set with an arbiter stops writing when it loses another member.
+/// - The driver adds a second crypto provider to rustls. Install a default provider before your own code calls
+///   `ClientConfig::builder()` or `ServerConfig::builder()`, or that call panics. A connection to NATS installs ring,
+///   unless there is a default.
+/// - The driver checks the server's certificate. A self-signed one needs `basicConstraints=CA:FALSE` and a
+///   `subjectAltName`. A file that is not plain PEM needs a temporary directory or `/dev/shm`.
+///
 /// ```
 /// use catga_mongodb::Mongo;
 ///

@@ -45,6 +45,40 @@ const REFUSALS_MAX: usize = 4;
 /// let nats = NatsCalls::new(NatsOptions::new("tls://nats:4222").user("orders", "secret"), "orders");
 /// assert_eq!(nats.to_string(), "NATS at tls://nats:4222 as `orders`");
 /// ```
+///
+/// # Subjects
+///
+/// | subject | content |
+/// |---|---|
+/// | `catga-call.CALLEE.CALLER.NAME` | the requests for the message `NAME`, to the queue group `CALLEE` |
+/// | `catga-reply.CALLER.CALLEE.>` | the responses |
+/// | `catga-reply.CALLEE.CALLER.>` | pings, and the requests for one node |
+/// | `catga-reply.CALLEE.CALLEE.claims` | messages among the callee's nodes |
+///
+/// An application that makes no calls need not publish to `catga-call.*`. After you remove such a permission, calls
+/// still work for up to a minute, and `catga.events` for ten minutes. `catga.contract` also works by `catga-reply`
+/// alone.
+///
+/// A client in another language must set its inbox prefix to `catga-reply.CALLER.CALLEE`. A blank in the name of a
+/// header, or a value that is not UTF-8, makes the callee reconnect.
+///
+/// # Failures
+///
+/// - A node does not start if a server is on another machine and the options have no credentials. If such a server asks
+///   for no login, the exports report `work-failing`, and still serve. `trust_network` permits both.
+/// - If NATS is down, the node starts, and a call is repeated until its deadline.
+/// - If the server denies a subject, calls fail. Their errors or `/health` have the server's text. After 100 denials
+///   within 100 ms, the client reconnects, and its open calls are repeated or end in doubt.
+/// - If answers wait for over 2 s on a slow connection, the node refuses calls as `overloaded` until they are sent.
+/// - A node of the callee that shuts down answers the requests that it has received. A request in transit is repeated
+///   or ends in doubt.
+/// - When a server shuts down, also in lame duck mode, open calls are repeated on another server. Calls to handlers
+///   without a `Tx` end in doubt.
+/// - When a server of a cluster freezes, its clients leave it within 2 s. A client that sends much data needs about
+///   10 s.
+/// - New calls avoid a frozen node of the callee within 2 s. That does not work with an earlier build, another
+///   language, or narrower permissions for `catga-reply`. The node then gets calls until NATS drops it, so set the
+///   server's `ping_interval` to a few seconds.
 #[derive(Clone)]
 pub struct NatsCalls {
     shared: Arc<Shared>,

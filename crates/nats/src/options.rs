@@ -15,6 +15,13 @@ use crate::NatsConnection;
 ///
 /// Invalid options are reported by [`connect`](Self::connect).
 ///
+/// Each connection reads credentials and certificates again, and a corrected permission works within 30 s. A URL may
+/// have a percent-encoded `user:password@` or `token@`. The client library fails if a CA file of the system is
+/// unreadable. WebSockets, JetStream domains, `handshake_first` and monitoring over HTTPS are not supported.
+///
+/// After you lower the server's `max_payload` or the stream's `max_msg_size`, some commands may fail. Retry them with
+/// the same key.
+///
 /// ```
 /// use catga_nats::NatsOptions;
 ///

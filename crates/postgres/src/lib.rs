@@ -3,6 +3,24 @@
 //! [`Postgres`] implements the port [`TableBackend`](catga_core::TableBackend), and opens the
 //! [`Store`](catga_tape::Store) of an application and the [`Registry`] of its processes. Programs use it through the
 //! feature `postgres` of the crate `catga`.
+//!
+//! An idle node polls the journal each second, and an idle inbox polls its table every 55 ms. Catga does not use
+//! `NOTIFY`, which would take a global lock in each commit of the program.
+//!
+//! A linearizable read writes no row. With synchronous standbys, it locks one row and waits for them, so that a
+//! replaced primary cannot answer it.
+//!
+//! # Connection strings
+//!
+//! A connection string has the parameters of libpq 18, and those that Supabase and sqlx add. It differs from libpq in
+//! these ways:
+//!
+//! - With several hosts, a node always uses the one that accepts writes.
+//! - `connect_timeout` is 5 s. A silent connection ends after 25 s, unless `keepalives_…` and `tcp_user_timeout` say
+//!   otherwise.
+//! - `PGTZ`, `PGDATESTYLE` and `PGGEQO` are not read, since all nodes must fold alike.
+//! - A node refuses GSSAPI, OAuth, services in LDAP, and keys that need `sslpassword`.
+//! - A revocation list must have version 2, and needs certificates of version 3.
 
 mod backend;
 mod error;

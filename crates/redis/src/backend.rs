@@ -13,6 +13,13 @@ use crate::server::Server;
 ///
 /// It should run with `appendonly yes` and `appendfsync always`. The whole log is in its memory.
 ///
+/// The journal is in the keys `catga:{APP}:*`. A user needs `~catga:{APP}:* +info +config|get +select +eval +exists
+/// +pttl +hget +hgetall +hset +@stream`.
+///
+/// A `sentinelUser` needs `+sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels`. While no sentinel
+/// answers, a node keeps its connections but opens no new one. Sentinels usually return IP addresses. If your
+/// certificates lack these addresses, set `sslHost=NAME` to the certificates' host name.
+///
 /// ```
 /// use catga_redis::Redis;
 ///

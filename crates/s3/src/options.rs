@@ -19,6 +19,25 @@ pub(crate) type OptionError = Box<dyn std::error::Error + Send + Sync>;
 /// What the code does not set comes from the standard variables, such as `AWS_REGION` and `AWS_ACCESS_KEY_ID`. Nothing
 /// connects before the first use, which also reports wrong options.
 ///
+/// The variables come from the environment, not from `catga.toml`:
+///
+/// - Credentials are those of an access key, a web identity, the role of an ECS task, or EKS Pod Identity, in that
+///   order. The role of an EC2 instance needs `AWS_EC2_METADATA_DISABLED=false`. Profiles in `~/.aws` are not read.
+/// - `AWS_CA_BUNDLE` names your own CAs, `AWS_ALLOW_HTTP=true` allows `http://` to another machine, and `HTTPS_PROXY`
+///   names a proxy.
+/// - `AWS_REQUEST_CHECKSUM_CALCULATION=when_supported` adds checksums with SHA-256, as Amazon requires with Object
+///   Lock. `AWS_CHECKSUM_ALGORITHM=crc64nvme` is the alternative.
+/// - `AWS_SERVER_SIDE_ENCRYPTION` may be `AES256`, `aws:kms` or `aws:kms:dsse`. For a certain key in KMS, also set
+///   `AWS_SSE_KMS_KEY_ID`, and perhaps `AWS_SSE_BUCKET_KEY_ENABLED=true`.
+/// - `AWS_SERVER_SIDE_ENCRYPTION=sse-c` sends the key in `AWS_SSE_CUSTOMER_KEY_BASE64` with each request. Begin a new
+///   prefix, since all its objects must have that key.
+/// - `AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true` puts the name of the bucket before the host of the endpoint, unless it is
+///   there already. The bucket stays in the path if the endpoint is `localhost` or an IP address, or if its name has a
+///   dot, an underscore or a capital letter.
+///
+/// A restore survives an outage of about two minutes, and may wait over an hour for a server that hangs. The tests get
+/// the credentials of roles from a stub. Keys in KMS and the role of an ECS task have not been tried.
+///
 /// ```
 /// use catga_journal::Backups;
 /// use catga_s3::S3;

@@ -4,6 +4,18 @@
 //! The poller may move to another node at any `await`, so it keeps its progress in the journal. One transaction records
 //! both an order and the progress past its line. That transaction commits only while the poller's node holds the lease,
 //! so a former holder cannot place an order.
+//!
+//! The journal stores the position in the file, so the file may only grow, and a new file needs new data directories.
+//! An invalid line stops the poller until you correct it, and `/health` names its position.
+//!
+//! ```sh
+//! touch orders.jsonl
+//! CATGA__LIMITS__LEASE_TIME=5s order-cluster --feed orders.jsonl
+//! # In another terminal:
+//! echo '{"productId": "PROD-001", "quantity": 2, "customerId": "ann"}' >> orders.jsonl
+//! curl localhost:5001/orders/customer/ann
+//! DATA_DIR=data/node1 order-cluster leases      # the node that polls, and its token
+//! ```
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};

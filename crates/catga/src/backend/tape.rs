@@ -37,6 +37,11 @@ use crate::backend::links::LinkOptions;
 
 /// The servers that store the journal of an application and connect its nodes.
 ///
+/// Nodes that reach the store but not each other keep one leader, which runs the background work. A node that starts
+/// may take over once. On PostgreSQL without NATS, the health warning `journal-degraded` names the address that cannot
+/// be reached, and a follower needs up to 10 s to notice that such a leader has died. The nodes of a copy of that
+/// database do not meet those of the original, which stay members until an operator removes them.
+///
 /// [`OnServers::nats`] and [`OnServers::postgres`] create this. Use it directly to choose the servers at run time, or
 /// to set options:
 ///
@@ -137,6 +142,10 @@ impl Servers {
     ///
     /// Trimming needs this option and a data directory on all members, and a second running node or
     /// [scheduled backups](Builder::backup_every) in a bucket. The setting `journal.cut_log` overrides it.
+    ///
+    /// The leader trims when the log has reached about 100 MiB. With `checkpoint_in_database`, it trims only behind
+    /// that checkpoint. Except in PostgreSQL, linearizable reads add to the log too: 100 reads a second add 1.6 GB a
+    /// day to each replica in JetStream.
     #[must_use]
     pub fn cut_log(mut self) -> Self {
         self.cuts_log = true;
@@ -149,6 +158,26 @@ impl Servers {
     ///
     /// Records are removed once all members have this option. The node does not start without a data directory, or with
     /// another kind of store. The setting `journal.checkpoint_in_database` overrides it.
+    ///
+    /// - The leader writes what has changed after about 64 MiB of records, and at least daily from then on. It reads
+    ///   the checkpoint back before it removes a record. The last 64 MiB of records stay.
+    /// - A node loads the checkpoint if its directory is empty, or older than the remaining records. A node that has
+    ///   been cut off for more than an hour may stop, and needs only a restart.
+    /// - Forgetting waits until the checkpoint has a copy of the views: for up to 15 minutes, and with large views for
+    ///   up to a day. Forgotten events and the keys of erased people leave the database with the first checkpoint after
+    ///   their compaction, once their records are removed too.
+    /// - The first checkpoint needs room for a copy of a data directory, before any record is removed. If it fills the
+    ///   disk, switch the option off. You may empty the table `checkpoint_…` only as long as the journal's table begins
+    ///   at `place` 1.
+    /// - If a checkpoint fails, no record is removed, and the health has the warning `work-failing`. If the user may
+    ///   not create the table `checkpoint_…`, that warning has the statements for an administrator.
+    ///
+    /// If you switch the option off, the log grows again. New nodes still load the last checkpoint, so keep its table.
+    /// Its views then lack the events that are forgotten later.
+    ///
+    /// A release from before this option cannot load the checkpoint, so no record is removed while a member runs one.
+    /// To go back to such a release, replace one node at a time, and give each a durable data directory. With an empty
+    /// directory and no running peer, that release does not start.
     ///
     /// ```no_run
     /// # #[cfg(feature = "postgres")]

@@ -15,6 +15,9 @@ use crate::{
 };
 
 /// The service that manages join tokens and signs certificates for new nodes. See the [module](super).
+///
+/// To try it with the order service, run `order-cluster certificates --keep-ca-key`, and start the cluster with
+/// `order-cluster --tls certificates`.
 pub struct Enrolment {
     node: NodeHandle,
     tokens: View<JoinTokens>,

@@ -13,6 +13,15 @@ impl Fault {
     ///
     /// A step, a send or a delivery that fails with it is retried. If one of the causes is a fault itself, that fault
     /// decides whether and when. A caller over HTTP does not get the message.
+    ///
+    /// Only the innermost cause counts: it must be a fault, or print one in its `Display`. Logs and dead letters show
+    /// all causes, as in `cannot confirm the order: invalid-message: no such mailbox`. A caller gets only `internal`,
+    /// and so does a job or a step whose handler is in another application. A `Subscriber` that you implement by hand
+    /// uses `SubscriberError::from_error` in the same way.
+    ///
+    /// A string has no causes. A subscriber's string counts as a fault only if it begins with the code and a colon,
+    /// such as `starting: `. A wait counts anywhere in it, also in the message of a fault that has no wait itself. So
+    /// `Fault::internal(error.to_string())` makes a permanent fault an ordinary failure.
     #[cold]
     pub fn from_error<'e>(error: impl Into<Box<dyn Error + Send + Sync + 'e>>) -> Self {
         Self::from_chain(ErrorChain::of_error(&*error.into()))

@@ -10,6 +10,11 @@ impl Routes {
     /// A request does not count if its credential or its caller's own [`rate`](Self::rate) refuses it. Set that rate
     /// too, or one client can use up the total.
     ///
+    /// This limit and that of [`concurrent_requests`](Self::concurrent_requests) cover the same routes, and apply after
+    /// your layers and after authentication. `merge_open` and `fallback_open` serve a request with a wrong credential,
+    /// so that request counts. A request that either limit refuses does not use up its caller's own rate. One that gets
+    /// 503 still counts against the total rate.
+    ///
     /// Built-in routes, operators and the calls of [other applications](Self::exports) are not limited.
     ///
     /// ```
@@ -27,6 +32,12 @@ impl Routes {
     ///
     /// A request does not count while it waits for its own body. An event stream or a long poll counts only until it
     /// begins to wait. An axum handler counts until it returns.
+    ///
+    /// The command of a saga also counts while it waits for the answer; `Prefer: respond-async` shortens that wait. If
+    /// more of its body arrives while the node is at the limit, an axum handler waits for its turn. A long poll that
+    /// you write as an axum handler counts for its whole wait.
+    ///
+    /// The metric `catga_held{what="concurrent requests"}` has the requests that count now.
     ///
     /// Built-in routes, operators and the calls of [other applications](Self::exports) are not limited.
     ///

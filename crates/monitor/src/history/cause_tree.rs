@@ -1,4 +1,7 @@
 //! The tree of causes, as its route returns it.
+//!
+//! The tree is not sampled. It lacks causes from before engine version 4, and knows the node of an effect only until
+//! that node restarts. If a trusted application names a user in a step or a send, only the user is recorded.
 
 use catga_core::Position;
 use catga_runtime::{SagaName, Trail};

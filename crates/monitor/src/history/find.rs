@@ -2,6 +2,16 @@
 //!
 //! A search begins with shortcuts, such as the id as a key. Then three scans go on, page by page: the sends, the sagas,
 //! and the other events. The scan of the sagas is far ahead of the last one, since the summaries have their words.
+//!
+//! A search for sagas skips most of the history, and does not count the sagas that it has skipped:
+//!
+//! - By key, it reads only the sagas with that key. If more than 256 keys have the wanted beginning, the first page of
+//!   a list has the sagas with exactly that key, and the later pages read the history. When `/cluster/history/find`
+//!   finds a saga by its key, it answers at once, and its `next` leads to the other matches. The command `history find`
+//!   reads that next page too, and the dashboard goes on while it has at most 20 matches.
+//! - By a value or a caller, it reads only the parts of the history that have all words of the text. That needs a
+//!   journal on disk. After an upgrade, such searches are slow until the node has read its history once, in the
+//!   background.
 
 use catga_core::sorted::VecSet;
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};

@@ -1,4 +1,7 @@
 //! Counts the failed requests of one route by their cause, and keeps the last request of each cause as an example.
+//!
+//! Errors have one cause if their texts differ only in numbers, ids and quoted parts. Each node counts the 16 latest
+//! causes of a route since its start.
 
 use catga_core::payload_hash;
 use catga_runtime::Performance;

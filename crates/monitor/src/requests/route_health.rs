@@ -1,4 +1,8 @@
 //! Decides whether a route fails, and whether a release has begun that.
+//!
+//! The error `499` means that the caller has left. It is not reported for requests that may wait by design, such as
+//! sagas and streams. A timeout does not count if `Prefer: wait` has allowed less than 4 s. The timeout of a call
+//! between applications counts, however short its deadline is.
 
 use std::mem::take;
 

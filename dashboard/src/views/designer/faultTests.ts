@@ -1,4 +1,7 @@
 // Writes the tests of a new saga, which run it under every fault.
+//
+// One test sets the flag of each If and publishes all events, with the `key` of the saga's input. A second test takes
+// the other branches. Other combinations are not tested.
 
 import { isAction, leaves, partsOf, type Drawing, type Lane, type Part } from './drawing';
 import type { Items } from './module';

@@ -1,4 +1,7 @@
 // Writes a new saga as one Rust module: its messages, its service, fakes for its calls, and tests.
+//
+// The module needs `serde`, `thiserror`, `futures-util` and, for its tests, `catga-testkit`. The tests assert that a
+// failed saga has compensated all steps since its last Keep.
 
 import { isAction, isStep, type Drawing, type Lane, type Part } from './drawing';
 import { faultTests } from './faultTests';

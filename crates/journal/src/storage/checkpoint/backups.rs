@@ -180,6 +180,8 @@ impl Backups {
     ///
     /// A node also removes the old backups of the journals that its own has replaced, once its restored jobs are
     /// resumed. A gap between two backups that is longer than `age` does not count, since it may be a wrong clock.
+    ///
+    /// A journal never removes the backups of an older one that has run beside it.
     #[must_use]
     pub fn keep_for(self, age: Duration) -> Self {
         Self { keep: Some(Keep::For(age)), ..self }

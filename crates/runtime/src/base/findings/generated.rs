@@ -91,7 +91,7 @@ fn rule(name: &str, severity: &str, operator: &str, rows: &[Declaration]) -> Str
         labels:
           severity: {severity}
         annotations:
-          summary: "{{{{ $labels.{subject} }}}} has the finding {{{{ $labels.code }}}}. `catga status` says where and why."
+          summary: "{{{{ $labels.{subject} }}}} has the health warning {{{{ $labels.code }}}}. `catga status` says where and why."
 "#
     )
 }

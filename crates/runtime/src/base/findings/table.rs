@@ -18,7 +18,7 @@ use crate::FindingClass;
 
 findings! {
     NotReady, "critical" {
-        /// The node shuts down.
+        /// The node is shutting down.
         Draining = "draining" (), Cause, "A shutdown has begun on {node}";
         /// Its journal has stopped.
         JournalStopped = "journal-stopped" (), Cause, "The journal has stopped on {node}";
@@ -82,8 +82,8 @@ findings! {
         CheckpointFailing = "checkpoint-failing" (pub projection), Cause, "Checkpoints of {projection} fail on {node}";
         /// The members do not confirm the wall clock of this node, which leads or asks for a lease.
         ClockDiffers = "clock-differs" (), Cause, "The members do not confirm the clock of {node}";
-        /// The server goes on with its former keys.
-        CredentialsUnreadable = "credentials-unreadable" (), Cause, "{node} cannot read the keys of callers";
+        /// The server cannot read its API keys or token keys, and uses the former ones.
+        CredentialsUnreadable = "credentials-unreadable" (), Cause, "{node} cannot read the keys for authentication";
         /// This node [cannot write the cursor](../reference/subscriber-rules.md#cursors) of a subscriber with `each =
         /// "node"` to its disk.
         CursorUnwritten = "cursor-unwritten" (pub subscriber), Cause, "{node} cannot write the cursor of {subscriber}";
@@ -108,7 +108,7 @@ findings! {
         FoundsAnyway = "founds-anyway" (), Process, "{node} would begin empty beside its backups";
         /// No running node has this [handler](backends.md#balanced-execution).
         HandlerMissing = "handler-missing" (pub command), Cause, "No node has a handler for {command}";
-        /// The server goes on with its former certificate.
+        /// The server has refused new files for HTTPS, and uses its former certificate.
         HttpsFilesRefused = "https-files-refused" (), Cause, "The files for HTTPS were refused on {node}";
         /// The application does not export the message, or not in [this version](../reference/calls.md#releases). One
         /// that is down is `work-failing`.
@@ -117,11 +117,11 @@ findings! {
         ImportRestarted = "import-restarted" (pub application), Day, "{application} has lost its journal";
         /// The application has [another journal](../reference/calls.md#restores) than before.
         ImportRestored = "import-restored" (pub application), Cause, "{application} was restored";
-        /// [Several journals](../reference/calls.md#one-journal-for-each-name) have answered for it in turn, so a key
-        /// may count twice.
+        /// [Several journals](../reference/calls.md#one-journal-for-each-name) have answered for it in turn, so a
+        /// command may take effect twice.
         ImportSeveralJournals = "import-several-journals" (pub application), Day, "{application} has several journals";
         /// The node was started with [`CATGA_HOLD_JOBS`](#a-job-that-ends-the-process).
-        JobsHeld = "jobs-held" (), Process, "Jobs are held on {node}";
+        JobsHeld = "jobs-held" (), Process, "Background work is held on {node}";
         /// A holder of [leases](../reference/lease-rules.md#when-a-lease-passes-on) has a `limits.lease_time` of more
         /// than ten minutes.
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
@@ -132,10 +132,10 @@ findings! {
         MetadataDropped = "metadata-dropped" (), Day, "Events were recorded without their metadata";
         /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
         NearlyFull = "nearly-full" (pub what), Cause, "The limit of {what} is nearly reached on {node}";
-        /// This build [cannot run](operating-sagas.md#health) some open sagas or sends.
-        RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or sends";
-        /// The jobs of a restored backup are [held](operating-sagas.md#health).
-        RestoredJobsHeld = "restored-jobs-held" (), Cause, "The jobs of a restored backup are held";
+        /// This build [cannot run](operating-sagas.md#health) some open sagas or jobs.
+        RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or jobs";
+        /// The background work of a restored backup is [held](operating-sagas.md#health).
+        RestoredJobsHeld = "restored-jobs-held" (), Cause, "The background work of a restored backup is held";
         /// A saga waits for events that may be
         /// [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up), or has [passed over an
         /// event](../reference/saga-rules.md#which-events-a-saga-gets), also [across
@@ -149,13 +149,12 @@ findings! {
         ScheduleRejected = "schedule-rejected" (schedule), Cause, "The last occurrence of a schedule has failed";
         /// The journal has [schedules](operating-sagas.md#health) that the leader lacks.
         SchedulesUnknown = "schedules-unknown" (), Cause, "The leader lacks some schedules";
-        /// [Sends](operating-sagas.md#health) are dead letters.
-        SendsDead = "sends-dead" (), Cause, "Sends are dead letters";
-        /// [Sends](operating-sagas.md#health) keep failing.
-        SendsFailing = "sends-failing" (), Cause, "Sends keep failing";
-        /// A saga that a send or an inbox has begun has failed by a fault, or until its deadline. The log names each
-        /// one.
-        SentSagaFailed = "sent-saga-failed" (pub command), Day, "A sent saga of {command} has failed";
+        /// [Jobs](operating-sagas.md#health) are dead letters.
+        SendsDead = "sends-dead" (), Cause, "Jobs are dead letters";
+        /// [Jobs](operating-sagas.md#health) keep failing.
+        SendsFailing = "sends-failing" (), Cause, "Jobs keep failing";
+        /// A saga that a job or an inbox began has ended with a fault, or at its deadline. The log names each one.
+        SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
         /// [Steps of sagas](operating-sagas.md#health) keep failing.
         StepsFailing = "steps-failing" (), Cause, "Steps of sagas keep failing";
         /// Its events were [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up) before it read
@@ -173,14 +172,14 @@ findings! {
         /// A collector is named but [cannot be used](telemetry.md#variables), such as by gRPC in a build without it.
         /// Correct the variable, or set `OTEL_SDK_DISABLED=true`.
         TracesOff = "traces-off" (), Process, "Traces are off on {node}";
-        /// The view [lacks events](../reference/view-rules.md#where-a-view-came-from), or the indexes of an aggregate
-        /// have [streams that fail](../reference/index-rules.md#streams-that-fail).
-        ViewIncomplete = "view-incomplete" (projection, table), Cause, "A view lacks events on {node}";
+        /// The read model [lacks events](../reference/view-rules.md#where-a-view-came-from), or the indexes of an
+        /// aggregate have [streams that fail](../reference/index-rules.md#streams-that-fail).
+        ViewIncomplete = "view-incomplete" (projection, table), Cause, "A read model lacks events on {node}";
         /// [Background work](#background-work) keeps failing, such as the
         /// [saves of indexes](../reference/index-rules.md#a-full-disk).
         WorkFailing = "work-failing" (pub kind, pub name), Cause, "The {kind} {name} keeps failing on {node}";
-        /// This follower has had a schedule, a subscriber or a bridge for 2 minutes, and the leader has not started it.
-        /// Complete the release.
+        /// This follower has had a schedule, a subscriber, an outbox or an inbox for 2 minutes, and the leader has not
+        /// started it.
         WorkNotStarted = "work-not-started" (pub kind, pub name), Cause, "The leader has not started work of {node}";
         /// An operator has [paused](pauses.md) this work. Resume it.
         WorkPaused = "work-paused" (pub kind, pub name), Cause, "An operator has paused the {kind} {name}";
@@ -189,13 +188,13 @@ findings! {
     }
 
     NeedsOperator, "info" {
-        /// A part of this [module](../guide/modules.md) has a finding.
+        /// A part of this [module](../guide/modules.md) has a health warning.
         ModuleDegraded = "module-degraded" (pub module), Cause, "The module {module} is degraded on {node}";
         /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
-        /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`. The finding ends when it takes a batch.
+        /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
         SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
         /// Wait: the node [folds all events again](../reference/view-rules.md#a-new-executable), and serves the
-        /// checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. If the finding
+        /// checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. If the warning
         /// asks for disk space, free that space.
         ViewRefolding = "view-refolding" (pub projection), Cause,
             "The projection {projection} is folded again on {node}";
@@ -234,7 +233,8 @@ findings! {
         EventsMoved = "events-moved" (event, category), Day, "A reader misses events that have moved";
         /// Events were served [without a principal](../reference/authentication.md#a-principal-without-callers).
         EventsUnguarded = "events-unguarded" (path), Day, "Events were served without a principal";
-        /// A reader or a guard misses [events that lack a tag](../reference/event-versions.md#events-that-move).
+        /// A reader or an append condition misses [events that lack a
+        /// tag](../reference/event-versions.md#events-that-move).
         EventsUntagged = "events-untagged" (event, tag), Day, "Recorded events lack a tag";
         /// A command from another release has run [without the value of a
         /// field](../reference/command-versions.md#fields-that-a-node-lacks).
@@ -295,14 +295,14 @@ findings! {
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
         /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
-        /// A send, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
-        SendForbidden = "send-forbidden" (command), Day, "A send was forbidden";
-        /// Two tenants or two commands use one [name of a send](../reference/schedule-rules.md#names-of-sends), or a
+        /// A job, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
+        SendForbidden = "send-forbidden" (command), Day, "A job was forbidden";
+        /// Two tenants or two commands use one [name of a job](../reference/schedule-rules.md#names-of-sends), or a
         /// name is written both as a tuple and as a text.
-        SendNameShared = "send-name-shared" (command), Day, "Two sends share a name";
+        SendNameShared = "send-name-shared" (command), Day, "Two jobs share a name";
         /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`, or
         /// has [read `States`](../guide/reading.md#deciding-by-a-list) without `tx.require`.
-        StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without a guard";
+        StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without an append condition";
         /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
         StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
         /// A tenant has used a [stream that another began](../reference/authentication.md#streams-of-tenants), or
@@ -311,14 +311,15 @@ findings! {
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
         /// rebuild would repeat that.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// A job records the tag of a [guard](../reference/service-rules.md#guards) later, without that guard.
-        TagUnguarded = "tag-unguarded" (handler), Day, "A guarded tag is recorded without its guard";
-        /// The tag of a [guard](../reference/service-rules.md#guards) may be misspelt.
-        TagUnmatched = "tag-unmatched" (handler), Day, "A guarded tag may be misspelt";
+        /// Background work records the tag of an [append condition](../reference/service-rules.md#guards) later,
+        /// without that condition.
+        TagUnguarded = "tag-unguarded" (handler), Day, "A tag is recorded without its append condition";
+        /// The tag of an [append condition](../reference/service-rules.md#guards) may be misspelt.
+        TagUnmatched = "tag-unmatched" (handler), Day, "The tag of an append condition may be misspelt";
         /// An `untagged` enum [reads a variant as another
         /// one](../reference/event-versions.md#values-that-cannot-be-read-back).
         VariantsAlike = "variants-alike" (message, part), Process, "An enum reads a variant as another one";
-        /// The view [may be wrong](../reference/view-rules.md#where-a-view-came-from).
-        ViewUnproven = "view-unproven" (projection, table), Cause, "A view may be wrong on {node}";
+        /// The read model [may be wrong](../reference/view-rules.md#where-a-view-came-from).
+        ViewUnproven = "view-unproven" (projection, table), Cause, "A read model may be wrong on {node}";
     }
 }

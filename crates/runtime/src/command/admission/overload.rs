@@ -4,6 +4,14 @@
 //!
 //! A command that passes these checks can still get the same fault. `wait_for_permit`, in `permits.rs`, returns it if
 //! the command waits too long for room under `limits.in_flight`.
+//!
+//! The backlog never rejects commands that wait for an election, retries of a saga or of a command that the node
+//! already knows, sends, steps of sagas, messages of inboxes, or commands of subscribers. If the load is below twice
+//! the capacity, commands may miss their deadlines repeatedly, each time before the node notices the overload.
+//!
+//! Behind a slow table, retries, published events, the application's own background work and the commands of balanced
+//! followers wait, but are never rejected. If they alone outrun the table, all other commands are rejected. A table
+//! does not slow commands while it is being built, catches up after a start, keeps failing or hangs.
 
 use std::time::Duration;
 

@@ -107,6 +107,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// Nodes on servers such as NATS are always balanced. A Raft cluster may mix balanced and other nodes. A node
     /// without peers is not affected.
+    ///
+    /// Commands on one busy stream are faster if the leader has their handler, since they then share writes.
     #[must_use]
     pub fn balanced(mut self) -> Self {
         self.options.is_balanced = true;
