@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use catga_core::{Fault, IdCheck, Offset, Staged, StreamKey, StreamName, Tag};
 use catga_host::BoxFuture;
-use catga_journal::Journal;
+use catga_journal::{Backups, Journal};
 
 use super::context::NodeContext;
 use super::placement::HashedShard;
@@ -16,6 +16,9 @@ use super::placement::HashedShard;
 /// Each `admit_…` method fails for a key of another shard. It also reports what the program has not declared, or fails
 /// for that if the shards are strict.
 pub(crate) trait ShardRule: Send + Sync {
+    /// The names of all shards.
+    fn names(&self) -> Vec<String>;
+
     /// Fails if `stream` belongs to another shard. Reports nothing, since a reader of the history may name any stream.
     fn check_stream(&self, stream: &StreamName) -> Result<(), Fault>;
 
@@ -61,6 +64,15 @@ pub(crate) struct OwnIds {
 }
 
 impl NodeContext {
+    /// Connects `backups` to the store that their URL names, in which other shards may have their folders.
+    pub(crate) fn locate_backups(&self, backups: Backups) -> Backups {
+        let backups = (self.locate)(backups);
+        match &self.copied.of_shard {
+            Some(rule) => backups.beside_shards(rule.names()),
+            None => backups,
+        }
+    }
+
     /// The shard for which a new saga draws its ids, if any.
     pub(crate) async fn shard_of_saga_ids(&self) -> Result<Option<HashedShard>, Fault> {
         let Some(rule) = &self.copied.of_shard else { return Ok(None) };

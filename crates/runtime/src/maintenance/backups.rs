@@ -77,7 +77,7 @@ impl BackupMaker {
     /// schedule's destination.
     pub(crate) fn start(self: &Arc<Self>, mut schedule: BackupSchedule) -> Task {
         let node = &self.commands.node;
-        schedule.into = (node.locate)(schedule.into);
+        schedule.into = node.locate_backups(schedule.into);
         self.scheduled.get_or_init(|| schedule.into.clone());
 
         let is_configured = true;
@@ -93,7 +93,7 @@ impl BackupMaker {
         into: Backups,
     ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
-            let into = (self.commands.node.locate)(into);
+            let into = self.commands.node.locate_backups(into);
             let shares_schedule_dir =
                 self.scheduled.get().is_some_and(|scheduled| scheduled.dir() == into.dir());
             if !shares_schedule_dir {

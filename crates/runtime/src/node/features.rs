@@ -85,7 +85,7 @@ impl Node {
     /// that are already recorded under that name, so give each input a name of its own. The input must begin with
     /// those lines, and may have further ones.
     ///
-    /// On one of several shards, the lines of an export are appended to no stream that has events from elsewhere: the
+    /// On a strict shard, the lines of an export are appended to no stream that has events from elsewhere: the
     /// import fails with `payload-mismatch`. `EventImport::check` and the command `events import-lines` check a whole
     /// file first, and a pipe batch by batch. That check ends at the first line without `stream`.
     pub fn import_events(&self, name: &str) -> EventImport<'static> {
@@ -359,7 +359,7 @@ impl Node {
     /// Connects `backups` to the store that their URL names. Clones of the result share the connections to that store.
     #[doc(hidden)]
     pub fn locate_backups(&self, backups: impl Into<Backups>) -> Backups {
-        (self.0.context.locate)(backups.into())
+        self.0.context.locate_backups(backups.into())
     }
 
     /// Logs that a backup into `dir` could not be started, and counts that backup as failed.

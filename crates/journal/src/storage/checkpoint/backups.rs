@@ -88,6 +88,8 @@ pub struct Backups {
     /// The views whose last complete backup is not removed.
     incomplete: Vec<String>,
     progress: Option<Shared<Progress>>,
+    /// The folders that other shards may have in this directory.
+    folders_of_shards: Vec<String>,
 }
 
 type Progress = dyn Fn(u64, u64) + Send + Sync;
@@ -111,6 +113,7 @@ impl Backups {
             lacking: Vec::new(),
             incomplete: Vec::new(),
             progress: None,
+            folders_of_shards: Vec::new(),
         }
     }
 
@@ -138,6 +141,16 @@ impl Backups {
     pub fn attach(mut self, name: impl Into<String>, file: Arc<dyn File>) -> Self {
         self.attached.push((name.into(), Shared::new(file)));
         self
+    }
+
+    /// Allows a first backup although the directory has folders with these `names`.
+    ///
+    /// The first shard of `Shards::placed` keeps the directory that it had as a single application. The other shards
+    /// have their folders in that directory, and may create them before the first shard has made a backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beside_shards(self, names: Vec<String>) -> Self {
+        Self { folders_of_shards: names, ..self }
     }
 
     /// Adds `views` to [`Backup::lacking`] of the next backup.

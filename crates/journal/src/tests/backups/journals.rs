@@ -205,13 +205,14 @@ fn the_first_backup_is_made_beside_the_folders_of_other_shards() {
         // This shard has started, and has made no backup yet.
         Backups::new("/backups/shop-2").prepare(&files).await.expect("prepared");
 
-        fixture.back_up().await;
+        // For any other journal, the folders show that the directory is the wrong one.
+        let rejected = fixture.try_back_up(Backups::new("/backups")).await.expect_err("foreign");
+        assert!(matches!(rejected, BackupError::NotBackups { .. }), "{rejected}");
+
+        let of_first =
+            Backups::new("/backups").beside_shards(vec!["shop-1".into(), "shop-2".into()]);
+        fixture.try_back_up(of_first).await.expect("a backup");
         assert_eq!(listed(&files).len(), 1);
         assert_eq!(of_shard.list(&files).expect("its backups stay").len(), 1);
-
-        // A folder with other data still shows that the directory is the wrong one.
-        files.create_dir("/home/ann/letters".as_ref()).await.expect("created");
-        let rejected = fixture.try_back_up(Backups::new("/home")).await.expect_err("it is foreign");
-        assert!(matches!(rejected, BackupError::NotBackups { .. }), "{rejected}");
     });
 }

@@ -238,6 +238,10 @@ impl Shards {
 }
 
 impl ShardRule for Rule {
+    fn names(&self) -> Vec<String> {
+        self.shards.applications().to_vec()
+    }
+
     fn check_stream(&self, stream: &StreamName) -> Result<(), Fault> {
         self.check_stored(stream.as_str())
     }

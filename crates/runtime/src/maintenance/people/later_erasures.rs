@@ -96,7 +96,7 @@ impl LaterErasures {
             return;
         }
         let directory = BackupDirectory {
-            backups: (node.locate)(backups),
+            backups: node.locate_backups(backups),
             listed_upto: Offset::ZERO,
             is_configured,
             // If the directory is not configured, a backup was just made there, and has written the list.

@@ -121,21 +121,12 @@ impl BackupStore {
         if are_backups(&names) {
             return Ok(store);
         }
-        for name in names.iter().filter(|name| !is_neutral(name)) {
-            if !store.is_folder_of_backups(name)? {
-                return Err(BackupError::NotBackups { dir: store.dir, found: format!("`{name}`") });
-            }
+        let is_foreign =
+            |name: &&String| !is_neutral(name) && !backups.folders_of_shards.contains(name);
+        if let Some(name) = names.iter().find(is_foreign) {
+            return Err(BackupError::NotBackups { dir: store.dir, found: format!("`{name}`") });
         }
         Ok(store)
-    }
-
-    /// True if `name` is a folder that has backups, or is ready for its first one.
-    ///
-    /// The first shard of `Shards::placed` keeps the directory that it had as a single application. The other shards
-    /// have their folders in that directory, and may create them before the first shard has made a backup.
-    fn is_folder_of_backups(&self, name: &str) -> Result<bool, SegmentError> {
-        let Some(names) = self.folder(name)? else { return Ok(false) };
-        Ok(are_backups(&names) || names.iter().all(|name| is_neutral(name)))
     }
 
     /// The names in the folder `name`; none if that is a file. Fails only while a bucket is unavailable.
