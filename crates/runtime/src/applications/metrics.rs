@@ -62,7 +62,7 @@ impl ApplicationMetrics {
             totals.add(&link.counts);
             totals.publish(&self.import_calls, name);
             self.import_down.set(&label, link.is_down().into());
-            self.import_postponed.raise_to(&label, link.postponed.get());
+            self.import_postponed.raise_to(&label, link.gate.postponed.get());
             if let Some(copier) = &import.copy {
                 let lag_ms = copier.lag_ms.load(Ordering::Relaxed);
                 self.import_lag.get_or_create(&label).set(lag_ms as f64 / 1e3);

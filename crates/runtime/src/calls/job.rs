@@ -281,7 +281,7 @@ fn unrecorded_error(
         _ => JobErrorKind::Transient,
     };
     if matches!(kind, JobErrorKind::Postponed(_)) {
-        link.postponed.inc();
+        link.gate.postponed.inc();
     }
     JobError::new(kind, error)
 }

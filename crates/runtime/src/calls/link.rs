@@ -29,7 +29,6 @@ use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, Stre
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
-use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use self::attempts::Attempts;
@@ -97,14 +96,12 @@ pub(crate) struct Link {
     /// Since when the callee has been silent; `None` while it is up.
     down_since: Mutex<Option<Duration>>,
     /// Tells the scheduler whether jobs may call the callee.
-    pub(super) gate: Arc<Gate>,
+    pub(crate) gate: Arc<Gate>,
     /// Wakes the task that watches the import (`applications/imports/watch.rs`) when the callee may have gone down,
     /// come back or been restored.
     pub(crate) changed: Notify,
     /// Counts the program's calls. Catga's built-in queries are not counted.
     pub(crate) counts: CallCounts,
-    /// Counts the attempts at deliveries, sends and steps that were postponed because of this callee.
-    pub(crate) postponed: Counter,
 }
 
 /// Whether [`Link::call`] may send a request again before the call times out.
@@ -151,7 +148,6 @@ impl Link {
             down_since: Mutex::default(),
             changed: Notify::new(),
             counts: CallCounts::default(),
-            postponed: Counter::default(),
         }
     }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use catga_host::{Host, timeout};
 use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Notify;
 
 use super::waiting_room::{Park, park};
@@ -28,6 +29,9 @@ pub(crate) struct Gate {
     pub(super) application: String,
     /// Only a gate refers to [`park`], so the linker leaves the waiting room out of a program without imports.
     pub(super) park: Park,
+    /// Counts the attempts at deliveries, sends and steps that were postponed because of this callee. A job that is
+    /// parked at the closed gate counts once.
+    pub(crate) postponed: Counter,
     state: Mutex<State>,
     opened: Notify,
 }
@@ -61,8 +65,13 @@ pub(crate) struct Callee {
 
 impl Gate {
     pub(crate) fn new(application: &str) -> Arc<Self> {
-        let application = application.to_owned();
-        Arc::new(Self { application, park, state: Mutex::default(), opened: Notify::new() })
+        Arc::new(Self {
+            application: application.to_owned(),
+            park,
+            postponed: Counter::default(),
+            state: Mutex::default(),
+            opened: Notify::new(),
+        })
     }
 
     /// Notes that the callee has fallen silent, or responds again.

@@ -218,6 +218,10 @@ pub(super) fn park(runner: &Arc<Runner>, wait: Wait) {
     let room = &runner.waiting_room;
     let now = runner.scheduler.node.host.now();
 
+    for callee in callees.iter().filter(|callee| !callee.is_open(now)) {
+        callee.gate.postponed.inc();
+    }
+
     let mut tasks = Vec::<BoxFuture<'static, ()>>::new();
     let mut state = room.state.lock();
     let mut lines = Vec::new();

@@ -241,7 +241,7 @@ impl Callee {
                 }
                 let is_postponed = waits_for_callee || wait_of_callee.is_some();
                 if is_postponed && CallSite::current() == CallSite::Attempt {
-                    link.postponed.inc();
+                    link.gate.postponed.inc();
                 }
             }
             _ if repeat == Repeat::Command => {
