@@ -168,8 +168,8 @@ impl<T: TableProjection> Table<T> {
     ///
     /// A field can be a list, a set, a map or a struct if its column is JSON, as from `json_group_array`, `json_agg`
     /// or `json_object`, or an array of PostgreSQL. A `bool` accepts SQLite's 0 and 1. Both also hold within JSON. In
-    /// a part with `#[serde(flatten)]`, they hold only for whole columns. A `String` gets a text unchanged, also if
-    /// that is JSON.
+    /// a part with `#[serde(flatten)]`, they hold only for whole columns. There, write `json(…)` around JSON within
+    /// JSON, or a flattened `Option` is `None`. A `String` gets a text unchanged, also if that is JSON.
     ///
     /// The rows are at least as new as the position that the caller of the service has seen.
     ///

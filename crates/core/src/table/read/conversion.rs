@@ -36,6 +36,9 @@ pub(super) fn read_row(row: Row<'_>, read: &mut Read<'_>) -> Result<(), ReadRowE
         (result, refused) = refusals::during(|| read(search.row()));
     }
     search.remove_untagged(&mut refused);
+    if result.is_ok() {
+        refused.retain(|refusal| !refusal.is_of_text());
+    }
     // What is still refused is no column. It is an item of an array, or in the JSON that was converted last.
     let Some(refusal) = refused.first() else { return result };
     let list = row.values.iter().position(|value| has_item(value, refusal));

@@ -33,6 +33,12 @@ impl Refusal {
     pub(super) fn is_of(&self, value: &SqlValue) -> bool {
         self.value.as_ref() == Some(value)
     }
+
+    /// A refused text within JSON is no error if the read has succeeded. An `untagged` enum refuses a user's text such
+    /// as `[draft]` for its first variant, and then takes it for its second.
+    pub(super) fn is_of_text(&self) -> bool {
+        matches!(self.value, Some(SqlValue::Text(_)))
+    }
 }
 
 /// Records that a type has refused `found`, if that is the marker, may be JSON, or is 0 or 1 for a `bool`.

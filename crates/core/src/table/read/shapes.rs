@@ -163,6 +163,26 @@ fn a_bool_that_is_too_deep_is_an_error_and_no_missing_part() {
 }
 
 #[test]
+fn a_text_that_looks_like_json_stays_text_in_an_untagged_enum() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Block {
+        List { content: Vec<String> },
+        Text { content: String },
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Post {
+        blocks: Vec<Block>,
+    }
+    for text in ["[draft] tea", "null", "[]"] {
+        let rows = result(&["blocks"], &[&[&format!(r#"[{{"content":"{text}"}}]"#)]]);
+        let post = || Post { blocks: vec![Block::Text { content: text.to_owned() }] };
+        assert_eq!(rows.read(), Ok(vec![post()]));
+        assert_eq!(rows.read(), Ok(vec![Flat { part: post() }]));
+    }
+}
+
+#[test]
 fn the_only_column_is_not_lost_for_a_struct_with_defaults() {
     #[derive(Debug, PartialEq, Deserialize)]
     struct Prefs {

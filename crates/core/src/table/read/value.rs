@@ -78,6 +78,9 @@ impl<'a> Value<'a> {
             Data::Array(_) | Data::Object(_) => false,
             Data::Large(_) | Data::Key(_) | Data::Marker => true,
         };
+        if error.is_none() {
+            refused.retain(|refusal| !refusal.is_of_text());
+        }
         if let Some(within) = refused.iter().find(|refusal| !is_of_self(refusal)) {
             return Err(ReadRowError(match error {
                 Some(error) => format!("{error}; {ADVICE}"),
