@@ -102,7 +102,7 @@ impl RateLimiter {
     }
 
     /// Undoes a [`count`](Self::count), for a request that a limit of the whole node has refused.
-    pub(crate) fn give_back(&self, limits: &[Limit], caller: Option<&Principal>, request: &Parts) {
+    fn give_back(&self, limits: &[Limit], caller: Option<&Principal>, request: &Parts) {
         if limits.is_empty() {
             return;
         }
@@ -130,6 +130,18 @@ impl RateLimiter {
             self.give_back(limits, caller, request);
         }
         taken.map_err(total_exceeded)
+    }
+
+    /// Undoes [`count_with_total`](Self::count_with_total). If only the client got its tokens back, it could use up the
+    /// total with requests that are refused later.
+    pub(crate) fn give_back_with_total(
+        &self,
+        limits: &[Limit],
+        caller: Option<&Principal>,
+        request: &Parts,
+    ) {
+        self.give_back(limits, caller, request);
+        self.everyone.give_back(self.total.as_slice(), &None);
     }
 
     /// Returns the client address that rate limits use.

@@ -12,8 +12,7 @@ impl Routes {
     ///
     /// This limit and that of [`concurrent_requests`](Self::concurrent_requests) cover the same routes, and apply after
     /// your layers and after authentication. `merge_open` and `fallback_open` serve a request with a wrong credential,
-    /// so that request counts. A request that either limit refuses does not use up its caller's own rate. One that gets
-    /// 503 still counts against the total rate.
+    /// so that request counts. A request that either limit refuses uses up no rate.
     ///
     /// Built-in routes, operators and the calls of [other applications](Self::exports) are not limited.
     ///

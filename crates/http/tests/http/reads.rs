@@ -122,7 +122,7 @@ impl Names {
 }
 
 #[tokio::test]
-async fn a_long_link_is_left_out() {
+async fn a_link_with_a_long_cursor_is_left_out() {
     let routes = Routes::new("").route("/names", get::<ListNames>());
     let served = Served::start_with(builder().service(|_| Names), routes, |server| server).await;
     for (bytes, has_link) in [(2000, true), (2100, false)] {
@@ -130,6 +130,8 @@ async fn a_long_link_is_left_out() {
         assert_eq!(got.json()["next"], "a".repeat(bytes));
         assert_eq!(got.header("link").is_some(), has_link, "{bytes}");
     }
+    let long_filter = format!("/names?bytes={}1", "0".repeat(2100));
+    assert!(served.get(&long_filter, &[]).await.header("link").is_some());
 }
 
 #[tokio::test]

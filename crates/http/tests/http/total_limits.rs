@@ -260,12 +260,12 @@ async fn a_node_without_a_free_slot_refuses_all_clients_but_operators() {
 }
 
 #[tokio::test]
-async fn a_request_without_a_slot_costs_its_caller_nothing() {
+async fn a_request_without_a_slot_uses_up_no_rate() {
     for has_callers in [false, true] {
         let (served, turnstile) = start(|routes| {
             let login = post::<Draw>().operation("LogIn").open().rate(Rate::per_hour(1));
             let routes = with_callers_if(has_callers, routes).route("/login", login);
-            routes.rate(Rate::per_hour(3)).concurrent_requests(1)
+            routes.rate(Rate::per_hour(3)).total_rate(Rate::per_hour(4)).concurrent_requests(1)
         })
         .await;
         let mut running = begin(&served, "GET /ask", "").await;

@@ -239,7 +239,7 @@ impl Guard {
 
     /// Takes a slot for an admitted request. Returns None if the request needs none.
     ///
-    /// A refused request no longer counts against the rates of its caller, who is told to retry.
+    /// A refused request no longer counts against any rate, since its caller is told to retry.
     pub(crate) fn take_slot(
         &self,
         caller: Option<&Principal>,
@@ -249,7 +249,7 @@ impl Guard {
             Some(slots) if self.counts_in_total(caller, &request.headers) => {
                 let slot = slots.take();
                 if slot.is_err() {
-                    self.access.rates.give_back(&self.limits, caller, request);
+                    self.access.rates.give_back_with_total(&self.limits, caller, request);
                 }
                 slot.map(Some)
             }

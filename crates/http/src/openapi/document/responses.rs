@@ -21,7 +21,7 @@ pub(super) fn add_header(response: &mut Value, name: &str, description: &str) {
 }
 
 pub(super) fn add_link(response: &mut Value) {
-    add_header(response, "Link", "The next page, if there is one");
+    add_header(response, "Link", "The next page, if there is one and its cursor has at most 2 KiB");
 }
 
 pub(super) fn add_stream(response: &mut Value) {
