@@ -229,7 +229,8 @@ fn slug(title: &str, id: Uuid) -> String {
     let title: String = title.to_lowercase().chars().take(80).collect();
     let words = title.split(|letter: char| !letter.is_alphanumeric() && !is_combining_mark(letter));
     let id = id.simple().to_string();
-    words.filter(|word| !word.is_empty()).chain([id.as_str()]).collect::<Vec<_>>().join("-")
+    let words = words.filter(|word| word.contains(char::is_alphanumeric));
+    words.chain([id.as_str()]).collect::<Vec<_>>().join("-")
 }
 
 pub fn id_in(slug: &str) -> Result<Uuid, Rejection> {

@@ -90,6 +90,11 @@ impl Conduit {
 }
 
 impl Conduit {
+    pub async fn hash_of_session(&self, token: &Password) -> Answer<Private<String>, Rejection> {
+        let session = self.node.get()?.states::<Session>().get(&digest(token.expose())).await?;
+        Ok(session.ok_or(Rejection::WrongLogin)?.0.hash)
+    }
+
     pub async fn begin_session(&self, user: User) -> Answer<UserReply, Rejection> {
         let node = self.node.get()?;
         let mut random = [0; 32];

@@ -3,6 +3,7 @@
 use catga::prelude::*;
 use utoipa::ToSchema;
 
+use crate::login::normal;
 use crate::users::{Settings, User};
 use crate::{Conduit, Rejection};
 
@@ -75,7 +76,7 @@ impl Conduit {
     }
 
     pub async fn user_named(&self, name: &str) -> Result<Option<User>, Fault> {
-        self.users.by(User::NAME).is(name).first().await
+        self.users.by(User::NAME).is(normal(name)).first().await
     }
 
     pub async fn profile(&self, user: Uuid, viewer: Option<Uuid>) -> Result<Profile, Fault> {

@@ -22,11 +22,11 @@ struct Errors {
 pub fn routes() -> Routes {
     let location =
         |reply: &ArticleReply| format!("/api/articles/{}", path_segment(&reply.article.slug));
-    // Sign-up and login compute a slow hash.
+    // Sign-up, login and the settings compute a slow hash.
     let rate = Rate::per_second(5).burst(100);
     let register = post::<Register>().anonymous().rate(rate).created(|_| "/api/user".into());
     // Browsers send the whole resource back, and the specification ignores the body of a follow.
-    let update_user = put::<UpdateUser>().ignore_unknown_fields();
+    let update_user = put::<UpdateUser>().ignore_unknown_fields().rate(rate);
     let edit = put::<Edit>().ignore_unknown_fields();
     let follow = post::<Follow>().ignore_unknown_fields();
     Routes::new("Conduit")
@@ -38,7 +38,7 @@ pub fn routes() -> Routes {
         .route("/api/users", register)
         .route("/api/users/login", post::<LogIn>().anonymous().rate(rate))
         .route("/api/user", get::<GetUser>().caller_is("viewer").token_is("token"))
-        .route("/api/user", update_user.caller_is("viewer"))
+        .route("/api/user", update_user.caller_is("viewer").token_is("token"))
         .route("/api/profiles/{username}", get::<GetProfile>().open().caller_is("viewer"))
         .route("/api/profiles/{username}/follow", follow.caller_is("viewer"))
         .route("/api/profiles/{username}/follow", delete::<Unfollow>().caller_is("viewer"))

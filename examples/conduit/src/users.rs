@@ -30,6 +30,7 @@ struct NewUser {
 #[command(name = "user.update", reply = UserReply, error = Rejection)]
 pub struct UpdateUser {
     viewer: Uuid,
+    token: Password,
     user: UserChanges,
 }
 
@@ -47,6 +48,8 @@ struct UserChanges {
 #[command(name = "user.save", reply = User, error = Rejection)]
 pub struct SaveUser {
     id: Option<Uuid>,
+    /// The hash with which the user's session began. It is empty at a sign-up.
+    hash: Private<String>,
     changes: UserChanges,
 }
 
@@ -110,11 +113,13 @@ impl Conduit {
             password: Some(cmd.user.password),
             ..UserChanges::default()
         };
-        self.begin_session(self.node.get()?.send(SaveUser { id: None, changes }).await?).await
+        let save = SaveUser { id: None, hash: Private::default(), changes };
+        self.begin_session(self.node.get()?.send(save).await?).await
     }
 
     async fn update_user(&self, cmd: UpdateUser) -> Answer<UserReply, Rejection> {
-        let save = SaveUser { id: Some(cmd.viewer), changes: cmd.user };
+        let hash = self.hash_of_session(&cmd.token).await?;
+        let save = SaveUser { id: Some(cmd.viewer), hash, changes: cmd.user };
         self.begin_session(self.node.get()?.send(save).await?).await
     }
 
@@ -122,6 +127,10 @@ impl Conduit {
         let id = cmd.id.unwrap_or_else(|| tx.new_id());
         let user = tx.open::<User>(&id).await?;
         let User { settings: former, hash, .. } = user.state().cloned().unwrap_or_default();
+        // The password has changed since this request was authenticated, which has ended its session.
+        if hash != cmd.hash {
+            return Err(Rejection::WrongLogin.into());
+        }
         let username = normal(cmd.changes.username.as_ref().unwrap_or(&former.username).trim());
         let email =
             normal(cmd.changes.email.as_ref().unwrap_or(&former.email).trim()).to_lowercase();

@@ -35,6 +35,11 @@ fn a_user_signs_up_logs_in_and_changes_the_password() {
     let missing = site.send(GUEST, "POST /api/users", json!({"user": {"username": "other"}}));
     assert_eq!(missing.error(422), "user.email: is required");
 
+    site.register("jose\u{301}");
+    for spelling in ["jos\u{e9}", "jose\u{301}"] {
+        site.call(GUEST, &format!("GET /api/profiles/{}", path_segment(spelling))).expect(200);
+    }
+
     // A new name frees the former one, and an empty password changes nothing.
     let changes = json!({"user": {"username": "anna", "bio": "Tea", "password": ""}});
     assert_eq!(site.send(&first, "PUT /api/user", changes).expect(200)["user"]["bio"], "Tea");
@@ -42,8 +47,11 @@ fn a_user_signs_up_logs_in_and_changes_the_password() {
     let other = json!({"user": {"username": "ann", "email": "other@example.com", "password": "p"}});
     site.send(GUEST, "POST /api/users", other).expect(201);
 
+    let finish_late_request = site.begin(&first, "PUT /api/user", json!({"user": {}}));
     let changes = json!({"user": {"password": "another long contraseña"}});
     let third = text(&site.send(&second, "PUT /api/user", changes).expect(200)["user"]["token"]);
+    let late = finish_late_request();
+    assert!(late.starts_with("HTTP/1.1 401"), "an ended session must get no new token: {late}");
     site.call(&first, "GET /api/user").error(401);
     site.call(&second, "GET /api/user").error(401);
     site.call(&third, "GET /api/user").expect(200);
@@ -156,6 +164,7 @@ fn a_title_stays_text_in_slugs_sql_and_headers() {
     let site = Site::start();
     let ann = site.register("ann");
     for (title, words) in [
+        ("I \u{2764}\u{fe0f} tea", "i-tea-"),
         (r#"It's "tea"'); drop table articles; --"#, "it-s-tea-drop-table-articles-"),
         ("<script>alert(1)</script>", "script-alert-1-script-"),
         ("../a/b?c=%2F#d", "a-b-c-2f-d-"),

@@ -1,6 +1,8 @@
 //! Three processes of the program, and a client that sends each request to the next one.
 
 use std::cell::Cell;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 use catga_fleet::{ServerOptions, Servers};
 use serde_json::{Value, json};
@@ -87,6 +89,27 @@ impl Site {
 
     pub fn call(&self, token: &str, line: &str) -> Response {
         self.send(token, line, Value::Null)
+    }
+
+    /// Sends the head of a request, and returns when the node has authenticated it and asks for the `body`. The result
+    /// sends that, and returns the response.
+    pub fn begin(&self, token: &str, line: &str, body: Value) -> impl FnOnce() -> String {
+        let body = body.to_string();
+        let mut stream = TcpStream::connect(self.servers.addresses()[0]).unwrap();
+        write!(
+            stream,
+            "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Token {token}\r\nConnection: close\r\n\
+             Content-Type: application/json\r\nContent-Length: {}\r\nExpect: 100-continue\r\n\r\n",
+            body.len()
+        )
+        .unwrap();
+        let mut go_on = [0; 25];
+        stream.read_exact(&mut go_on).unwrap();
+        assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+        move || {
+            stream.write_all(body.as_bytes()).unwrap();
+            std::io::read_to_string(stream).unwrap()
+        }
     }
 
     /// Returns the token of a new user.
