@@ -57,6 +57,8 @@ fn a_new_program_has_the_tested_sources_dependencies_and_profiles() {
         let mut expected = settings(&ours, profile);
         // Only our tests want the assertions of openraft.
         expected.remove(&("[profile.dev.package.openraft]", "debug-assertions = true"));
+        // Only our examples hash passwords.
+        expected.remove(&("[profile.dev.package.argon2]", "opt-level = 3"));
         // A program builds our crates once, and does not edit them. So it can also afford to optimize two more.
         let mut written = settings(&manifest, profile);
         written.retain(|(table, _)| {
