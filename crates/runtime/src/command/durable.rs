@@ -24,6 +24,7 @@
 //! [`dispatch`], [`typed_call`] and [`encoding`] are generic, so a program compiles them for each of its command types.
 //! The other modules are compiled once.
 
+mod added_fields;
 mod attempt;
 pub(crate) mod command_log;
 mod conflict;

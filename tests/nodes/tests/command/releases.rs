@@ -1,5 +1,6 @@
 //! Releases that change a command, an event or an index, and meet the data or the nodes of another release.
 
+mod added_fields;
 mod command_versions;
 mod downgrades;
 mod handler_kinds;

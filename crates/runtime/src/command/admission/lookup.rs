@@ -90,7 +90,7 @@ impl Admission {
     /// Returns the offset of the recorded effect.
     ///
     /// The hashes of the same command differ if its sets and maps were encoded in another order, or if another release
-    /// has hashed its secret fields in another way.
+    /// has hashed its secret fields in another way, or has lacked one of its optional fields.
     ///
     /// # Errors
     /// When a different command is recorded under the id or key, or the record cannot be read.
@@ -124,7 +124,7 @@ impl Admission {
 
         let shape = inspect();
         let as_sent = PayloadForm { hashes: call.hashes, orders: shape.orders };
-        if is_recorded(&as_sent) || shape.password_forms.iter().any(is_recorded) {
+        if is_recorded(&as_sent) || shape.other_forms.iter().any(is_recorded) {
             Ok(offset)
         } else if recorded_digest == 0 && shape.has_unordered_data {
             // The effect was recorded without a digest (a hash that ignores the order of elements). There is no way to

@@ -32,9 +32,9 @@ pub(crate) struct PayloadShape {
     /// [`list_order`](crate::command::payload_order::list_order). Earlier builds have recorded the second, which is the
     /// [`tuple_order`](crate::command::payload_order::tuple_order).
     pub(crate) orders: [u64; 2],
-    /// The hashes of the command without and with its passwords; empty if it has no password. This build never hashes
-    /// a password, but a release in which the field was a `String` did.
-    pub(crate) password_forms: Vec<PayloadForm>,
+    /// The forms in which another release may have recorded the command. That release may have lacked some of its
+    /// fields. It may also have hashed a password, if that field was a `String`.
+    pub(crate) other_forms: Vec<PayloadForm>,
 }
 
 /// One way in which a command may have been hashed when it was recorded.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use catga_core::secret_fields::{with_blank_passwords, with_passwords};
 use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
 
+use super::added_fields::{Codec, former_payloads};
 use super::typed_call::TypedCall;
 use crate::FindingCode;
 use crate::base::context::NodeContext;
@@ -82,7 +83,33 @@ pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
         let hashes = PayloadHashes::of::<M::Format>(&bytes);
         Some(PayloadForm { hashes, orders: [list_order(message), tuple_order(message)] })
     };
-    shape(&form, &|| catga_core::has_unordered_data(message))
+    let mut shape = shape(&form, &|| catga_core::has_unordered_data(message));
+    let encode_again = |bytes: &[u8]| {
+        let message = M::Format::decode_stored::<M>(bytes).ok()?;
+        encoded::<M::Format, _>(&message).ok()
+    };
+    add_former_forms::<M::Format>(&mut shape, payload, &encode_again);
+    shape
+}
+
+/// Adds the forms in which a release with fewer fields would have recorded `payload`. It is compiled once for a format.
+fn add_former_forms<F: Format>(
+    shape: &mut PayloadShape,
+    payload: &[u8],
+    encode_again: &dyn Fn(&[u8]) -> Option<Bytes>,
+) {
+    let blank = |bytes: &[u8]| with_blank_passwords(|| encode_again(bytes)).0;
+    let Some(payload) = blank(payload) else { return };
+    let digest = F::digest(&payload);
+    let codec = Codec {
+        decode: |bytes| F::decode(bytes).ok(),
+        encode: |value| encoded::<F, _>(value).ok(),
+        is_same_command: &|former| blank(former).is_some_and(|again| F::digest(&again) == digest),
+    };
+    for former in former_payloads(&payload, &codec) {
+        let hashes = PayloadHashes::of::<F>(&former);
+        shape.other_forms.push(PayloadForm { hashes, orders: shape.orders });
+    }
 }
 
 /// The part of [`shape_of`] that is compiled once for all commands.
@@ -93,14 +120,14 @@ fn shape(
     let (blank, fields) = with_blank_passwords(form);
     let orders = blank.as_ref().map(|form| form.orders).unwrap_or_default();
 
-    let mut password_forms = Vec::new();
+    let mut other_forms = Vec::new();
     if fields.has_password {
         // A release in which the field was a plain `String` hashed the password too. So offer the hashes both without
         // and with the password for the comparison.
-        password_forms.extend(blank);
-        password_forms.extend(with_passwords(form));
+        other_forms.extend(blank);
+        other_forms.extend(with_passwords(form));
     }
-    PayloadShape { has_unordered_data: with_passwords(has_unordered_data), orders, password_forms }
+    PayloadShape { has_unordered_data: with_passwords(has_unordered_data), orders, other_forms }
 }
 
 /// The message of a call, which the handler must not have taken yet.
