@@ -84,13 +84,14 @@ impl HttpCalls {
     }
 
     /// Trusts only the CAs in this file, or the callee's own certificate. The default is the CAs of the system, or of
-    /// `SSL_CERT_FILE`.
+    /// `SSL_CERT_FILE`. In `catga`, this needs the feature `https` or `tokens`.
     #[cfg(feature = "tls-client")]
     pub fn ca(self, file: impl Into<PathBuf>) -> Self {
         Self { tls: self.tls.ca(Some(&file.into())), nodes: OnceLock::new(), ..self }
     }
 
-    /// Presents this client certificate to a callee, or to a gateway before it, that asks for one.
+    /// Presents this client certificate to a callee, or to a gateway before it, that asks for one. In `catga`, this
+    /// needs the feature `https` or `tokens`.
     #[cfg(feature = "tls-client")]
     pub fn identity(self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         let tls = self.tls.identity(Some((&certificate.into(), &key.into())));

@@ -36,6 +36,8 @@ use crate::connections::Encryption;
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "it does nothing before it is given to `Server::tls`"]
+// The module has the same condition, but docs.rs labels the re-export in `catga` only by this one.
+#[cfg(feature = "https")]
 pub struct Https {
     certificate: PathBuf,
     key: PathBuf,

@@ -28,6 +28,8 @@ use crate::connections::https::ClientCertificate;
 /// ```
 #[derive(Clone, Debug, Default)]
 #[must_use = "it authenticates no caller before it is given to `Routes::callers`"]
+// The module has the same condition, but docs.rs labels the re-export in `catga` only by this one.
+#[cfg(feature = "https")]
 pub struct Certificates {
     grants: HashMap<String, Grants>,
     prefix: String,

@@ -56,6 +56,8 @@ use super::{Authentication, AuthenticationError, CredentialOptions, Principal};
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "it authenticates no caller before it is given to `Routes::callers`"]
+// The module has the same condition, but docs.rs labels the re-export in `catga` only by this one.
+#[cfg(feature = "tokens")]
 pub struct Tokens {
     rules: ClaimRules,
     types: Option<String>,
