@@ -10,13 +10,13 @@ use crate::operator::{Target, encoded};
 use crate::output::{items, table_of};
 use crate::pauses::{self, NewPause, Work};
 
-/// The commands for subscribers and bridges.
+/// The commands for subscribers, outboxes and inboxes.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SubscribersCommand {
     /// List the subscribers of the node, and those that no node runs.
     List,
-    /// Pause a subscriber or a bridge on all nodes.
+    /// Pause a subscriber, an outbox or an inbox on all nodes.
     Pause(NewPause),
     /// Resume a subscriber that is paused by an operator, or on the node.
     Resume(Paused),

@@ -244,7 +244,7 @@ impl Tx {
         Ok(Opened { loaded, stream, shared: Arc::clone(shared) })
     }
 
-    /// Makes the effect conflict if an event with `tag` is newer than the views that this handler reads.
+    /// Makes the transaction conflict if an event with `tag` is newer than the views that this handler reads.
     ///
     /// That includes the views and tables of other services, which it reads through queries. A tag that none of their
     /// events can have, such as a misspelt one, is the finding `tag-unmatched` of the node's health.
@@ -261,7 +261,7 @@ impl Tx {
         }
     }
 
-    /// Makes the effect count only while the lease `name` is held with the fencing token `token`.
+    /// Lets the transaction commit only while the lease `name` is held with the fencing token `token`.
     ///
     /// # Errors
     /// [`LeaseLost`](FaultCode::LeaseLost) if the lease was released, has expired or has another token. The handler
