@@ -1,5 +1,7 @@
 //! The order service on three nodes with its journal in JetStream, PostgreSQL, Redis and MongoDB: its orders
 //! per second and the time until another node leads. Also balanced execution in a Raft cluster.
+//!
+//! The stores write to `TMPDIR`, so set it if `/tmp` is in memory.
 
 #[cfg(feature = "backends")]
 mod balancing;

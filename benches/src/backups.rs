@@ -1,6 +1,9 @@
 //! The bytes of a day of backups, one each minute, for a large table whose events are forgotten.
 //!
 //! A real node with the default limits runs the whole day on the real disk. Only its clocks skip the waits.
+//!
+//! The run fails if forgetting is five hours behind, or if the last backup does not restore every row. The goal is at
+//! most 1 GB.
 
 use std::path::Path;
 use std::sync::Arc;

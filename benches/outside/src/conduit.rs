@@ -1,4 +1,10 @@
 //! The pages of the Conduit example, on a small site and on a site with ten times as many articles.
+//!
+//! Both have the same 50 authors and 10 tags, and a reader who follows 10 of the authors. One article in 50 is a
+//! favourite of that reader. So each list is ten times as long on the larger site. The sites take turns for 15 rounds
+//! of 200 requests, so the caches are warm. Each page must have 20 articles and the right `articlesCount`.
+//!
+//! `CATGA_BENCH_PROGRAMS` can name another build of Conduit.
 
 mod site;
 

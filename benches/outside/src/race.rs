@@ -1,6 +1,11 @@
 //! Three nodes of the shipped order service under load from outside, in turns with etcd and PostgreSQL.
 //!
 //! Owns the cases, the ratios and the goals. Each subject has a module that runs one round on a new cluster.
+//!
+//! An order is a `POST /orders` for one of 5,000 products and 50,000 customers, and each client has a connection. etcd
+//! gets its puts from h2load, always to the same key, and eight clients share a connection. PostgreSQL gets its inserts
+//! from pgbench, with unique indexes on the id and the key. Its primary has two standbys, `synchronous_standby_names =
+//! 'ANY 1 (*)'` and `fsync=on`.
 
 mod etcd;
 mod load_tool;
