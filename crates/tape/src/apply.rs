@@ -123,6 +123,11 @@ impl ApplyThread {
 
     async fn install(&mut self, snapshot: LogSnapshot, bookmark: Bookmark) -> Result<(), Fault> {
         if let Some(dir) = &self.dir {
+            // The tape can no longer confirm the views that came with the former state. The members have others.
+            let is_state_unused = self.shared.view().is_state_unused;
+            if is_state_unused {
+                dir.remove_restored_views().await?;
+            }
             dir.save_bookmark(&bookmark).await?;
         }
         self.applier.install(snapshot).await?;

@@ -6,6 +6,7 @@
 
 use std::sync::atomic::Ordering;
 
+use crate::peers::heartbeats;
 use crate::shared::TapeShared;
 use crate::{Ends, snapshots, stored_checkpoint};
 
@@ -27,6 +28,19 @@ fn unneeded_place(shared: &TapeShared) -> u64 {
 fn is_allowed(shared: &TapeShared) -> bool {
     let options = &shared.options;
     (options.cuts_tape || options.keeps_checkpoint_in_store) && options.data_dir.is_some()
+}
+
+/// Makes this node known to the leader, whose later cuts then spare it. Returns a place that no earlier cut has passed,
+/// or none if the leader does not answer.
+pub(crate) async fn ask_to_be_spared(shared: &TapeShared) -> Option<u64> {
+    let cursor = shared.view().cursor.clone();
+    if !is_allowed(shared) || shared.leads_at(&cursor) {
+        return Some(0);
+    }
+    let Some(leader) = &cursor.leader else { return Some(0) };
+    let within = shared.options.timing.election_timeout * 2;
+    let status = heartbeats::ask(shared, leader, within).await.ok()?;
+    status.leads.then_some(status.place)
 }
 
 /// As the leader, removes the records up to the place that all members allow. The next check repeats a failed cut.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use catga_core::{Fault, FaultCode};
 use catga_host::{Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
-use catga_journal::{Backups, DiskOptions, LockedFiles, LogIndex};
+use catga_journal::{Backups, DiskOptions, LockedFiles, LogIndex, WholeBackup};
 
 use self::applied_point::{AfterAppliedPoint, AppliedPoint};
 pub(crate) use self::identity::Identity;
@@ -158,6 +158,19 @@ impl DataDir {
             }
         }
         Ok(())
+    }
+
+    /// Removes the copies of views that came with a backup, or with a checkpoint in the store.
+    pub(crate) async fn remove_restored_views(&self) -> Result<(), Fault> {
+        let names = self.names(WholeBackup::VIEWS_DIR)?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        let dir = self.dir.join(WholeBackup::VIEWS_DIR);
+        for name in names {
+            self.files.remove(&dir.join(name)).map_err(|error| unusable(&dir, &error))?;
+        }
+        self.files.sync_dir(&dir).await.map_err(|error| unusable(&dir, &error))
     }
 
     /// The files of the directory. It stays locked until they are dropped or the log shuts down.

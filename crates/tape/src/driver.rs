@@ -53,8 +53,6 @@ pub(crate) struct Driver {
     delivered: Option<LogIndex>,
     /// The last entry that an earlier process has applied. The tape must still have it.
     reached: Point,
-    /// True if no earlier process has applied an entry of this tape.
-    began_empty: bool,
     /// True once the tape was read up to its end at the start.
     is_ready: bool,
     /// The next batch for the apply thread.
@@ -92,7 +90,6 @@ impl Driver {
             short_since: None,
             delivered: applied,
             reached,
-            began_empty: shared.genesis().place(applied).max(reached.place) == 0,
             is_ready: false,
             batch: ApplyBatch::default(),
             pipeline: Pipeline::new(shared.address().clone(), shared.tape().properties()),

@@ -60,7 +60,7 @@ impl TapeLog {
             let (shared, receivers) = TapeShared::new(host, store, Arc::clone(&courier), options);
             let opened = async {
                 open::join(&shared, None).await?;
-                Self::start(shared, receivers, applier, None).await
+                Self::start(shared, receivers, applier, None, false).await
             };
             let opened = Box::pin(opened).await;
             if opened.is_err() {
@@ -70,12 +70,14 @@ impl TapeLog {
         })
     }
 
-    /// Starts the tasks, and waits until the node has caught up.
+    /// Starts the tasks, and waits until the node has caught up. `had_checkpoint` is true if an earlier process has
+    /// left a checkpoint in `dir`.
     pub(crate) async fn start(
         shared: Arc<TapeShared>,
         receivers: Receivers,
         applier: Box<dyn Applier>,
         dir: Option<DataDir>,
+        had_checkpoint: bool,
     ) -> Result<Self, Fault> {
         let (host, applied) = (&shared.host, applier.applied());
         let saved = dir.as_ref().map_or(Ok(None), |dir| dir.bookmark(applied))?;
@@ -86,6 +88,9 @@ impl TapeLog {
             Some(dir) => dir.open_applied_point().await?,
             None => Point::default(),
         };
+        let has_former_state = had_checkpoint && shared.genesis().place(applied) > 0;
+        let is_new = dir.is_some() && !has_former_state && reached.place == 0;
+        shared.view().is_state_unused = is_new;
         let driver =
             Driver::new(Arc::clone(&shared), receivers.commands, &bookmark, applied, reached);
         let apply = ApplyThread {
@@ -111,7 +116,50 @@ impl TapeLog {
         log.dir.iter().filter(|_| log.shared.lost.get().is_none()).for_each(DataDir::forget_loss);
         // Exchange status with the peers before this node begins to serve.
         heartbeats::survey(&log.shared).await;
+        if is_new && let Err(fault) = log.end_first_start().await {
+            log.shutdown().await;
+            return Err(fault);
+        }
         Ok(log)
+    }
+
+    /// Waits until the cuts of the leader spare this node, since a cut beyond its state stops a node that has started.
+    /// Until then, the driver fetches another snapshot after such a cut. A node that cannot reach the leader usually
+    /// takes over.
+    async fn end_first_start(&self) -> Result<(), Fault> {
+        let shared = &*self.shared;
+        let wait = shared.options.start_wait;
+        let mut progress_at = shared.host.now();
+        let mut needed_place = None;
+        loop {
+            if needed_place.is_none() {
+                needed_place = cuts::ask_to_be_spared(shared).await;
+            }
+            if shared.state.lock().has_ended {
+                return Err(shared.stopped());
+            }
+            {
+                let mut view = shared.view();
+                let has_read = needed_place.is_some_and(|place| place <= view.cursor.at.place);
+                if has_read && !view.needs_snapshot {
+                    view.is_state_unused = false;
+                    return Ok(());
+                }
+                // Records keep arriving from a leader that this node cannot reach, and are no progress then.
+                if needed_place.is_some() || view.needs_snapshot {
+                    progress_at = progress_at.max(view.progress_at);
+                }
+                if shared.host.now().saturating_sub(progress_at) >= wait {
+                    let why = if needed_place.is_none() && view.error.is_none() {
+                        "the leader does not answer".to_owned()
+                    } else {
+                        shared.obstacle(&view)
+                    };
+                    return Err(faults::unavailable(format!("no progress for {wait:?}: {why}")));
+                }
+            }
+            shared.host.sleep(shared.options.timing.heartbeat_interval).await;
+        }
     }
 
     async fn caught_up(&self) -> Result<(), Fault> {

@@ -102,7 +102,9 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
     let opened = async {
         dir.iter().try_for_each(DataDir::check_no_lost_entries)?;
         Box::pin(join(&shared, dir.as_ref())).await?;
+        let mut had_checkpoint = false;
         if let Some(dir) = &dir {
+            had_checkpoint = dir.has_checkpoint()?;
             Box::pin(load_checkpoint(&shared, dir)).await?;
             Box::pin(refill(&shared, dir)).await?;
         }
@@ -114,7 +116,8 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
         replica.disk =
             dir.as_ref().map(|dir| dir.disk(options).with_segment_bytes(genesis.segment_bytes));
         let start = |applier| {
-            TapeLog::start(Arc::clone(&shared), receivers, Box::new(applier), dir.clone())
+            let shared = Arc::clone(&shared);
+            TapeLog::start(shared, receivers, Box::new(applier), dir.clone(), had_checkpoint)
         };
         Box::pin(Replica::open(Arc::clone(&shared.host), replica, start)).await
     };

@@ -107,6 +107,11 @@ pub(crate) struct DriverView {
     pub(crate) is_cut_covered: bool,
     /// The space usage of the server at the last check.
     pub(crate) space: Option<Space>,
+    /// True from a start with an empty directory until that start ends. Views, cursors and tables have no effects yet,
+    /// so a snapshot may replace the state, whatever the store has lost.
+    pub(crate) is_state_unused: bool,
+    /// True from a cut beyond the state until a snapshot has replaced that state.
+    pub(crate) needs_snapshot: bool,
     /// True if the node is about to stop, and no longer claims the leadership.
     pub(crate) is_retired: bool,
     pub(crate) has_stopped: bool,

@@ -84,6 +84,7 @@ impl Driver {
                 let bookmark = bookmark?;
                 self.delivered = bookmark.applied;
                 self.resume(&bookmark);
+                self.shared.view().needs_snapshot = false;
             }
         }
         Ok(true)
@@ -135,10 +136,14 @@ impl Driver {
                 self.short_since = None;
                 self.note_error(why);
             }
-            AttachError::Cut if self.may_keep_lost_effects() => {
-                return Err(faults::cut_unchecked(&*store, self.applied_place()));
+            AttachError::Cut => {
+                // First, so that the start cannot end between the check and the snapshot.
+                self.shared.view().needs_snapshot = true;
+                if self.may_keep_lost_effects() {
+                    return Err(faults::cut_unchecked(&*store, self.applied_place()));
+                }
+                self.install();
             }
-            AttachError::Cut => self.install(),
             AttachError::Short(end) => {
                 self.short_since.take_if(|(_, before)| *before < end);
                 let (since, _) = *self.short_since.get_or_insert((now, end));
@@ -160,8 +165,7 @@ impl Driver {
 
     /// True if views, cursors or tables may have effects that the store has lost. A snapshot would not remove them.
     fn may_keep_lost_effects(&self) -> bool {
-        // Views, cursors and tables receive no effects before the node is ready.
-        let has_effects = self.applied_place() > 0 && (self.is_ready || !self.began_empty);
+        let has_effects = self.applied_place() > 0 && !self.shared.view().is_state_unused;
         let survives = self.shared.tape().properties().guarantees.survives;
         has_effects && self.shared.options.data_dir.is_some() && survives < Survives::Failover
     }

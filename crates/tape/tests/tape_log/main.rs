@@ -6,6 +6,7 @@ mod nodes;
 mod appends;
 mod conformance;
 mod cuts;
+mod cuts_during_starts;
 mod data_dirs;
 mod elections;
 mod failpoints;
