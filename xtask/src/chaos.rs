@@ -22,7 +22,8 @@ use crate::workspace::Workspace;
 #[command(disable_help_flag = true)]
 pub(crate) struct Args {
     /// See `cargo xtask chaos --help`: --minutes N --nodes 3|5 [--seed S] [--counts FILE], or
-    /// --over nats --minutes N [--seed S], or --workload, --soak, --drill [NAME] or --upgrade-from COMMIT
+    /// --over nats --minutes N [--seed S], or --workload, --soak [orders|sagas], --drill [NAME] or
+    /// --upgrade-from COMMIT
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     rest: Vec<OsString>,
 }

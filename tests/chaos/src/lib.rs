@@ -6,7 +6,7 @@
 //! backups are restored into new clusters, and the checkers of `catga-check` examine the histories.
 //!
 //! A [`Workload`] runs a shop with sagas, a table, forgetting and compaction instead, on any [`Backend`]:
-//! under faults, or as a soak that measures the [`Growth`] of each node.
+//! under faults. As a [`Soak`], it places millions of lighter orders, and measures the [`Growth`] of each node.
 //!
 //! A [`Drill`] causes one disaster, recovers from it as the manual says, and compares each acknowledged order.
 //!
@@ -47,4 +47,5 @@ pub use self::run::run;
 pub use self::workload::counts::WorkloadCounts;
 pub use self::workload::node::serve_node;
 pub use self::workload::soak::growth::Growth;
+pub use self::workload::soak::{Load, Soak};
 pub use self::workload::{Backend, Happened, Outcome, Trial, Violation, Workload};

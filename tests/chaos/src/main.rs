@@ -9,10 +9,11 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 use catga_chaos::{
-    Backend, Counts, CountsFile, Drill, Growth, Outcome, Plan, Report, Trial, Violation, Workload,
-    WorkloadCounts, run, serve_node,
+    Backend, Counts, CountsFile, Drill, Growth, Load, Outcome, Plan, Report, Soak, Trial,
+    Violation, Workload, WorkloadCounts, run, serve_node,
 };
 use catga_check::current_commit;
+use clap::builder::ArgPredicate::IsPresent;
 use clap::{ArgGroup, Parser, ValueEnum, value_parser};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -39,7 +40,7 @@ const NOT_FOR_DRILLS: [&str; 12] = [
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
 /// `--workload` runs a shop with sagas, a table and compaction instead, on any backend.
-/// `--soak` runs that shop without faults, and checks that the nodes' resources level off.
+/// `--soak` places millions of orders or sagas without faults, and checks that the nodes' resources level off.
 /// Without either, `cargo xtask chaos --over nats` runs the distributed cluster.
 ///
 /// `cargo xtask chaos --upgrade-from COMMIT` builds the program of that commit for `--former`.
@@ -57,18 +58,17 @@ const NOT_FOR_DRILLS: [&str; 12] = [
         .conflicts_with_all(["nodes", "program", "former", "proxies", "all"])
 ))]
 struct Options {
-    /// Duration of the faults; a soak takes 60
-    #[arg(long, default_value_t = 2.0, default_value_if("soak", "true", "60"))]
-    #[arg(value_parser = minutes)]
-    minutes: f64,
+    /// Duration of the faults [default: 2]. It lets a soak end by time, and not by its number of orders
+    #[arg(long, value_parser = minutes)]
+    minutes: Option<f64>,
     /// Number of nodes
     #[arg(long, default_value = "3", value_parser = ["3", "5"])]
     nodes: String,
     /// Seed of all random choices [default: random]
     #[arg(long)]
     seed: Option<u64>,
-    /// Number of clients; a soak has 160
-    #[arg(long, default_value_t = 16, default_value_if("soak", "true", "160"))]
+    /// Number of clients; a soak has 512
+    #[arg(long, default_value_t = 16, default_value_if("soak", IsPresent, "512"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1000))]
     clients: u16,
     /// Directory for runs, each in a directory of its own, and for the total counts of the order cluster
@@ -96,18 +96,22 @@ struct Options {
     /// Run the shop with sagas, a table, forgetting and compaction
     #[arg(long)]
     workload: bool,
-    /// Run that shop without faults, and measure memory, threads, descriptors and files
-    #[arg(long)]
-    soak: bool,
-    /// Let the nodes leak with each order: the soak must fail
-    #[arg(long, hide = true, requires = "soak")]
-    leak: bool,
+    /// Place orders without pauses or faults, and measure memory, threads, descriptors and files [default: orders]
+    #[arg(long, value_name = "LOAD", num_args = 0..=1, default_missing_value = "orders")]
+    soak: Option<Load>,
+    /// End the soak after this many orders or sagas, in place of its full count
+    #[arg(long, value_name = "N", requires = "soak", conflicts_with_all = ["minutes", "workload"])]
+    orders: Option<u32>,
+    /// Let the leader leak this much heap with each order: the soak must fail
+    #[arg(long, hide = true, value_name = "BYTES", requires = "soak")]
+    #[arg(num_args = 0..=1, default_missing_value = "50")]
+    leak: Option<usize>,
     /// Where the journal of the workload is
     #[arg(long, default_value = "raft", requires = "shop")]
     over: Backend,
-    /// Size of the workload's history segments; a soak has 1280
+    /// Size of the workload's history segments; a soak has 8192
     #[arg(long, value_name = "KIB", requires = "shop")]
-    #[arg(default_value_t = 128, default_value_if("soak", "true", "1280"))]
+    #[arg(default_value_t = 128, default_value_if("soak", IsPresent, "8192"))]
     #[arg(value_parser = value_parser!(u32).range(2..=65_536))]
     segment_kib: u32,
     /// Run this drill, or all. `database` runs the `own-database` beside the program of the nodes
@@ -123,7 +127,13 @@ struct Options {
 
 impl Options {
     fn trial(&self) -> Trial {
-        if self.soak { Trial::Soak { leak: self.leak } } else { Trial::Faults }
+        let Some(load) = self.soak else { return Trial::Faults };
+        let orders = self.minutes.is_none().then(|| self.orders.unwrap_or(load.full_count()));
+        Trial::Soak(Soak { load, orders, leak_bytes: self.leak.unwrap_or(0) })
+    }
+
+    fn minutes(&self) -> f64 {
+        self.minutes.unwrap_or(2.0)
     }
 }
 
@@ -180,7 +190,7 @@ async fn perform(options: &Options) -> Result<ExitCode> {
         let program = std::path::absolute(program)?;
         return run_drills(drill, &program, &dir.join(format!("{now}-drills"))).await;
     }
-    if options.workload || options.soak {
+    if options.workload || options.soak.is_some() {
         return run_workload(options, dir.join(format!("{now}-{seed}")), seed).await;
     }
     let plan = Plan {
@@ -189,7 +199,7 @@ async fn perform(options: &Options) -> Result<ExitCode> {
         dir: dir.join(format!("{now}-{seed}")),
         nodes: options.nodes.parse().context("read the number of nodes")?,
         clients: options.clients.into(),
-        faults: Duration::from_secs_f64(options.minutes * 60.0),
+        faults: Duration::from_secs_f64(options.minutes() * 60.0),
         seed,
         proxies: options.proxies,
         lie: options.lie,
@@ -236,7 +246,8 @@ async fn run_drills(chosen: Option<Drill>, program: &Path, dir: &Path) -> Result
 }
 
 async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<ExitCode> {
-    let Options { minutes, clients, over, segment_kib, lie, .. } = *options;
+    let Options { clients, over, segment_kib, lie, .. } = *options;
+    let minutes = options.minutes();
     let workload = Workload {
         program: std::env::current_exe()?,
         dir,
@@ -250,8 +261,20 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
     };
     let open = |path| CountsFile::<WorkloadCounts>::open(path, current_commit());
     let counts = options.counts.as_deref().map(open).transpose()?;
-    let (dir, name) = (workload.dir.display(), if options.soak { "soak" } else { "workload" });
-    println!("the {name} over {over}, seed {seed}, for {:?}\nwriting to {dir}", workload.lasts);
+    let dir = workload.dir.display();
+    let trial = match workload.trial {
+        Trial::Faults => format!("--workload --minutes {minutes}"),
+        Trial::Soak(Soak { load, orders: None, .. }) => {
+            format!("--soak {load} --minutes {minutes}")
+        }
+        Trial::Soak(Soak { load, orders: Some(orders), .. }) => {
+            format!("--soak {load} --orders {orders}")
+        }
+    };
+    let arguments = format!(
+        "{trial} --over {over} --clients {clients} --segment-kib {segment_kib} --seed {seed}"
+    );
+    println!("running {arguments}\nwriting to {dir}");
     let (outcome, failure) = match workload.run().await {
         Ok(outcome) => {
             print_outcome(&outcome);
@@ -263,17 +286,16 @@ async fn run_workload(options: &Options, dir: PathBuf, seed: u64) -> Result<Exit
     match &failure {
         None => println!("all checks passed"),
         Some(failure) => println!(
-            "{failure}\nFAILED; the run is in {dir}\n  run again: cargo xtask chaos --{name} --over {over} \
-             --minutes {minutes} --clients {clients} --segment-kib {segment_kib} --seed {seed}"
+            "{failure}\nFAILED; the run is in {dir}\n  run again: cargo xtask chaos {arguments}"
         ),
     }
-    if let Some(counts) = counts.filter(|_| !lie && !options.leak) {
+    if let Some(counts) = counts.filter(|_| !lie && options.leak.is_none()) {
         counts.change(|sum| sum.add(&workload, &outcome, failure.is_some()))?;
     }
     Ok(if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-fn print_outcome(Outcome { happened, left_out, growth }: &Outcome) {
+fn print_outcome(Outcome { happened, left_out, growth, .. }: &Outcome) {
     if !growth.is_empty() {
         println!("{}", Growth::HEADING);
     }
@@ -282,10 +304,16 @@ fn print_outcome(Outcome { happened, left_out, growth }: &Outcome) {
     left_out.iter().for_each(|(name, why)| println!("{name} were left out: {why}"));
 }
 
-fn failure_in(Outcome { happened, growth, .. }: &Outcome, lasts: Duration) -> Option<String> {
+fn failure_in(outcome: &Outcome, lasts: Duration) -> Option<String> {
+    let Outcome { happened, growth, unforgotten, .. } = outcome;
     if !growth.iter().all(Growth::is_allowed) {
         return Some("a resource does not level off; samples.csv has its course".to_owned());
     }
+    if *unforgotten > 0 {
+        return Some(format!("forgetting does not keep up: about {unforgotten} orders are left"));
+    }
+    // A soak that ends by its number of orders has lasted as long as they took.
+    let lasts = happened.get("seconds").map_or(lasts, |seconds| Duration::from_secs(*seconds));
     let missing: Vec<_> = happened.iter().filter(|it| *it.1 == 0).map(|it| it.0).collect();
     (lasts >= LONG && !missing.is_empty()).then(|| format!("never happened: {missing:?}"))
 }
@@ -304,7 +332,8 @@ fn exit_code(report: &Report, plan: &Plan, options: &Options) -> ExitCode {
         println!("all checks passed");
         return ExitCode::SUCCESS;
     }
-    let Options { minutes, nodes, clients, .. } = options;
+    let Options { nodes, clients, .. } = options;
+    let minutes = options.minutes();
     let (seed, dir) = (plan.seed, plan.dir.display());
     let proxies = if plan.proxies { " --proxies" } else { "" };
     let former = plan.former.iter().map(|program| format!(" --former {}", program.display()));

@@ -2,7 +2,8 @@
 //! an [`Outcome`] or a [`Violation`] comes out.
 //!
 //! Three processes run the [`shop`], with history segments so small that they are sealed and compacted within seconds.
-//! [`customers`] place orders, while [`faults`] strike the nodes and their [`servers`], or a [`soak`] measures them.
+//! [`customers`] place orders, while [`faults`] strike the nodes and their [`servers`]. A [`soak`] has no faults: it
+//! measures the same nodes under millions of orders of a lighter service.
 //! The number of an order decides its outcome, so the [`audit`] knows each total.
 
 mod audit;
@@ -30,6 +31,7 @@ use catga_fleet::ServerError;
 use self::customers::Customers;
 use self::nodes::Nodes;
 use self::servers::Servers;
+use self::soak::Soak;
 use self::soak::growth::Growth;
 use crate::disk;
 
@@ -59,11 +61,8 @@ impl fmt::Display for Backend {
 pub enum Trial {
     /// Injects faults. Each customer places up to two orders a second.
     Faults,
-    /// Measures what grows, without faults. All customers together place up to 32 orders a second.
-    Soak {
-        /// The nodes leak with each order, which the soak must report.
-        leak: bool,
-    },
+    /// Measures what grows, without faults. Each customer orders again as soon as it has an answer.
+    Soak(Soak),
 }
 
 /// Parameters of a run of the shop.
@@ -81,11 +80,11 @@ pub struct Workload {
     pub clients: usize,
     /// The size of a history segment.
     pub segment_bytes: u64,
-    /// The duration of the trial.
+    /// The duration of the trial, unless it is a soak with a number of orders.
     pub lasts: Duration,
     /// The seed of the faults.
     pub seed: u64,
-    /// Rates one order twice, which the audit must report.
+    /// Rates one order twice, or adds one to a soak, which the audit must report.
     pub lie: bool,
 }
 
@@ -101,6 +100,8 @@ pub struct Outcome {
     pub left_out: BTreeMap<&'static str, String>,
     /// How each resource of each node has grown. Only a soak measures that.
     pub growth: Vec<Growth>,
+    /// About how many orders of a soak were still not forgotten two minutes after its end. Any such order fails it.
+    pub unforgotten: u32,
 }
 
 /// The error of a run in which the nodes did wrong. Any other error is a failure of the harness.
@@ -112,7 +113,7 @@ impl Workload {
     /// Runs the workload and checks the result. The logs stay in its directory, and the data does if the run fails.
     ///
     /// # Errors
-    /// A [`Violation`], or a failure of the harness. A soak with too few orders for a verdict is such a failure.
+    /// A [`Violation`], or a failure of the harness.
     ///
     /// # Cancel safety
     /// Dropping the future stops the run without a verdict.
@@ -128,7 +129,7 @@ impl Workload {
             None | Some(ServerError::Io { .. }) => error,
             Some(_) => Violation(format!("{error:#}")).into(),
         })?;
-        if outcome.growth.iter().all(Growth::is_allowed) {
+        if outcome.unforgotten == 0 && outcome.growth.iter().all(Growth::is_allowed) {
             nodes.discard();
         }
         Ok(outcome)
@@ -136,20 +137,16 @@ impl Workload {
 
     async fn run_on(&self, nodes: &mut Nodes, servers: &mut Servers) -> Result<Outcome> {
         let mut customers = Customers::start(self, &nodes.processes.addresses());
-        let mut outcome = Outcome::default();
-        if self.trial == Trial::Faults {
-            outcome = self.inject_faults(nodes, servers, &mut customers).await?;
-        } else {
-            outcome.growth = soak::measure(self, nodes, &mut customers).await?;
-            outcome.happened.insert("compactions".into(), nodes.compactions());
-        }
+        let mut outcome = match self.trial {
+            Trial::Faults => self.inject_faults(nodes, servers, &mut customers).await?,
+            Trial::Soak(soak) => soak.measure(self, nodes, &mut customers).await?,
+        };
         let orders = customers.finish().await?;
         outcome.happened.insert("orders".into(), orders.into());
-        audit::run(self, nodes, orders).await?;
-        // A leak shows with any number of orders.
-        if self.trial != Trial::Faults && outcome.growth.iter().all(Growth::is_allowed) {
-            soak::check_load(orders, self.lasts)?;
+        if self.trial != Trial::Faults {
+            outcome.unforgotten = soak::wait_until_forgotten(nodes, orders).await?;
         }
+        audit::run(self, nodes, orders).await?;
         Ok(outcome)
     }
 

@@ -13,13 +13,12 @@ use super::customers::{ledgers, read};
 use super::nodes::{Nodes, bank};
 use super::shop::records::{Ledger, Stage, Totals};
 use super::shop::{SumTills, is_cancelled};
-use super::{Violation, Workload, wait_until};
+use super::{Trial, Violation, Workload, wait_until};
 use crate::cluster::OPERATOR_TOKEN;
 
 /// Audits the nodes after `orders` were answered, and shuts them down.
 pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Result<()> {
-    let nodes = &mut nodes.processes;
-    let mut any = Client::new(nodes.addresses());
+    let mut any = Client::new(nodes.processes.addresses());
     // A saga answers before its compensations have run.
     wait_until(async || {
         let open = Call::get("/cluster/sagas").header("catga-read", "linearizable");
@@ -29,25 +28,14 @@ pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Resu
     })
     .await?;
 
-    let (expected, mut wrong) = (expected(orders), Vec::new());
-    let tills: Totals = read(&mut any, &Call::post("/sums", &SumTills {}).keyed("audit")).await?;
-    if tills != expected.totals {
-        wrong.push(format!("the aggregates have {tills:?}"));
-    }
-    for node in nodes.all() {
-        let found = ledgers(&mut Client::new(vec![node.address()])).await?;
-        for (what, found) in [("view", found.view), ("table", found.table)] {
-            if found != expected {
-                wrong.push(format!("the {what} of {} has {found:?}", node.options().node));
-            }
-        }
-    }
-    if !wrong.is_empty() {
-        wrong.push(format!("{orders} orders give {expected:?}"));
-    }
-    wrong.extend(check_bank(&fs::read_to_string(bank(plan)).context("read the bank")?, orders));
-    fail_if_any(&wrong)?;
+    let wrong_totals = match plan.trial {
+        Trial::Faults => check_shop(plan, nodes, orders).await?,
+        Trial::Soak(soak) => soak.check_totals(nodes, orders).await?,
+    };
+    fail_if_any(&wrong_totals)?;
 
+    let nodes = &mut nodes.processes;
+    let mut wrong = Vec::new();
     for node in nodes.all() {
         wait_until(async || Ok(sickness(node).await)).await?;
     }
@@ -65,6 +53,30 @@ pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Resu
         wrong.extend(alarms.take(3).map(|line| format!("{} logs {line}", node.options().node)));
     }
     fail_if_any(&wrong)
+}
+
+/// Describes each total of the shop that is not that of `orders`.
+async fn check_shop(plan: &Workload, nodes: &Nodes, orders: u32) -> Result<Vec<String>> {
+    let expected = expected(orders);
+    let mut wrong = Vec::new();
+    let mut any = Client::new(nodes.processes.addresses());
+    let tills: Totals = read(&mut any, &Call::post("/sums", &SumTills {}).keyed("audit")).await?;
+    if tills != expected.totals {
+        wrong.push(format!("the aggregates have {tills:?}"));
+    }
+    for node in nodes.processes.all() {
+        let found = ledgers(&mut Client::new(vec![node.address()])).await?;
+        for (what, found) in [("view", found.view), ("table", found.table)] {
+            if found != expected {
+                wrong.push(format!("the {what} of {} has {found:?}", node.options().node));
+            }
+        }
+    }
+    if !wrong.is_empty() {
+        wrong.push(format!("{orders} orders give {expected:?}"));
+    }
+    wrong.extend(check_bank(&fs::read_to_string(bank(plan)).context("read the bank")?, orders));
+    Ok(wrong)
 }
 
 /// No node may log these. Each node stays a member, so nothing is forgotten before it has read it.

@@ -19,21 +19,25 @@ impl WorkloadCounts {
     /// Adds a run.
     pub fn add(&mut self, plan: &Workload, outcome: &Outcome, has_failed: bool) {
         let mut counts = outcome.happened.clone();
-        let more = [("runs", 1), ("seconds", plan.lasts.as_secs()), ("failed", has_failed.into())];
-        counts.extend(more.map(|(name, count)| (name.to_owned(), count)));
+        counts.insert("runs".into(), 1);
+        counts.insert("failed".into(), has_failed.into());
         let backend = plan.backend.to_string();
-        if plan.trial == Trial::Faults {
-            let sums = self.faults.entry(backend).or_default();
-            for (name, count) in counts {
-                *sums.entry(name).or_default() += count;
+        match plan.trial {
+            Trial::Faults => {
+                counts.insert("seconds".into(), plan.lasts.as_secs());
+                let sums = self.faults.entry(backend).or_default();
+                for (name, count) in counts {
+                    *sums.entry(name).or_default() += count;
+                }
             }
-        } else {
-            self.soaks.entry(backend).or_default().push(serde_json::json!({
+            Trial::Soak(soak) => self.soaks.entry(backend).or_default().push(serde_json::json!({
+                "load": soak.load.to_string(),
                 "clients": plan.clients,
                 "segment_bytes": plan.segment_bytes,
                 "counts": counts,
                 "growth": outcome.growth,
-            }));
+                "unforgotten": outcome.unforgotten,
+            })),
         }
     }
 }

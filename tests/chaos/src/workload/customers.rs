@@ -1,4 +1,4 @@
-//! The clients of the shop. They repeat each request until it is answered, and check each answer.
+//! The clients of the shop and of the kiosk. They repeat each request until it is answered, and check each answer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,19 +13,21 @@ use fastrand::Rng;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{MissedTickBehavior, interval};
 
 use super::nodes::Nodes;
 use super::shop::records::Stage;
 use super::shop::{Ledgers, Place, Rate, is_cancelled};
+use super::soak::Load;
+use super::soak::kiosk::{Book, Sell, key_of};
 use super::{PATIENCE, Trial, Violation, Workload, wait_until};
 
 /// The size of the note of an order.
 const NOTE_BYTES: usize = 4096;
 /// So the load is even, and a fast machine fills no disk.
 const ORDER_INTERVAL: Duration = Duration::from_millis(500);
-/// The same for all customers of a soak together.
-pub(super) const SOAK_INTERVAL: Duration = Duration::from_micros(1_000_000 / 32);
+/// In a soak, an earlier order is repeated after one order in this many.
+const REPEAT_INTERVAL: u32 = 64;
 /// After this time a customer leaves a node that is paused.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -50,8 +52,13 @@ impl Customers {
             let first = number % nodes.len();
             nodes.rotate_left(first);
             let client = Client::new(nodes).timeout(REQUEST_TIMEOUT);
-            let turns = turns(plan, number);
-            tasks.spawn(shop(client, turns, Arc::clone(&progress), plan.trial, plan.lie));
+            let progress = Arc::clone(&progress);
+            match plan.trial {
+                Trial::Faults => tasks.spawn(shop(client, progress, plan.lie)),
+                Trial::Soak(soak) => {
+                    tasks.spawn(visit_kiosk(client, progress, soak.load, plan.lie))
+                }
+            };
         }
         Self { tasks, progress }
     }
@@ -86,24 +93,9 @@ impl Customers {
     }
 }
 
-/// The times at which the customer `number` may order.
-fn turns(plan: &Workload, number: usize) -> Interval {
-    let (first, period) = match plan.trial {
-        Trial::Faults => (Duration::ZERO, ORDER_INTERVAL),
-        Trial::Soak { .. } => (SOAK_INTERVAL * number as u32, SOAK_INTERVAL * plan.clients as u32),
-    };
-    let mut turns = interval_at(Instant::now() + first, period);
+async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<(), Violation> {
+    let mut turns = interval(ORDER_INTERVAL);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    turns
-}
-
-async fn shop(
-    mut client: Client,
-    mut turns: Interval,
-    progress: Arc<Progress>,
-    trial: Trial,
-    lie: bool,
-) -> Result<(), Violation> {
     turns.tick().await;
     while !progress.is_closed.load(SeqCst) {
         let order = progress.begun.fetch_add(1, SeqCst);
@@ -119,10 +111,7 @@ async fn shop(
             0 => {
                 let earlier = fastrand::u32(..=order / 2);
                 place(&mut client, earlier).await?;
-                // In a soak the keys of ratings expire. That of a saga never does.
-                if trial == Trial::Faults {
-                    rate(&mut client, earlier).await?;
-                }
+                rate(&mut client, earlier).await?;
             }
             1 => {
                 client.next_server();
@@ -135,14 +124,54 @@ async fn shop(
     Ok(())
 }
 
+async fn visit_kiosk(
+    mut client: Client,
+    progress: Arc<Progress>,
+    load: Load,
+    lie: bool,
+) -> Result<(), Violation> {
+    while !progress.is_closed.load(SeqCst) {
+        let order = progress.begun.fetch_add(1, SeqCst);
+        buy(&mut client, load, order).await?;
+        progress.completed.fetch_add(1, SeqCst);
+        if lie && order == 0 {
+            buy(&mut client, load, u32::MAX).await?;
+        }
+        if order.is_multiple_of(REPEAT_INTERVAL) {
+            // Its key must give the same answer, although its events may be forgotten and its segment compacted.
+            buy(&mut client, load, fastrand::u32(..=order / 2)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn buy(client: &mut Client, load: Load, order: u32) -> Result<(), Violation> {
+    let call = match load {
+        Load::Orders => Call::post("/sales", &Sell { order }),
+        Load::Sagas => Call::post("/bookings", &Book { order }),
+    };
+    send_order(client, call, order, load.cancels(order)).await
+}
+
 async fn place(client: &mut Client, order: u32) -> Result<(), Violation> {
     let mut rng = Rng::with_seed(order.into());
     let note = std::iter::repeat_with(|| rng.alphanumeric()).take(NOTE_BYTES).collect();
-    let place = Call::post("/orders", &Place { order, note }).keyed(format!("order-{order}"));
-    let answer = send(client, &place, &format!("order {order}")).await?;
-    let is_right = match is_cancelled(order) {
-        true => answer.json::<Value>().is_some_and(|body| body["code"] == "order.cancelled"),
-        false => answer.json() == Some(order),
+    let call = Call::post("/orders", &Place { order, note });
+    send_order(client, call, order, is_cancelled(order)).await
+}
+
+/// Sends `call` with the key of `order`, and checks the answer.
+async fn send_order(
+    client: &mut Client,
+    call: Call,
+    order: u32,
+    is_cancelled: bool,
+) -> Result<(), Violation> {
+    let answer = send(client, &call.keyed(key_of(order)), &format!("order {order}")).await?;
+    let is_right = if is_cancelled {
+        answer.json::<Value>().is_some_and(|body| body["code"] == "order.cancelled")
+    } else {
+        answer.json() == Some(order)
     };
     if !is_right {
         return Err(Violation(format!("order {order} has the answer {answer:?}")));

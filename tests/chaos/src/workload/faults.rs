@@ -141,7 +141,7 @@ pub(super) async fn inject(
     let obstacles =
         [("power cuts", no_cuts.clone()), ("full disks", no_cuts), ("slow disks", no_slow)];
     let left_out = obstacles.into_iter().filter_map(|(name, why)| Some((name, why?))).collect();
-    Ok(Outcome { happened, left_out, growth: Vec::new() })
+    Ok(Outcome { happened, left_out, ..Outcome::default() })
 }
 
 struct Round {

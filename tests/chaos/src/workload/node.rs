@@ -1,4 +1,4 @@
-//! One process of the shop.
+//! One process of the shop, or of the kiosk of a soak.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,9 +6,9 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Cluster, DataDir, Environment, Limits, Mongo, Nats, Postgres, Redis, Servers};
 
-use super::shop::{Shop, routes};
+use super::shop::{self, Shop};
 use super::soak::heap::Heap;
-use super::soak::leak::Leak;
+use super::soak::kiosk::{self, Kiosk};
 use super::{Backend, Trial};
 
 /// The variable with the path of the bank's file.
@@ -27,7 +27,6 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
         Ok(Environment::of_process().path(name)?.ok_or_else(|| Fault::internal(name))?)
     };
     let (bank, dir) = (path(BANK)?, path("DATA_DIR")?);
-    let leak = (trial == Trial::Soak { leak: true }).then(|| Leak::new(&dir));
     // The log is short too, so that a node that was down needs a snapshot with compacted segments.
     let data = DataDir::new(dir)
         .history_segment_bytes(segment_bytes)
@@ -38,8 +37,25 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
     limits.ended_sagas = Duration::from_secs(1);
     limits.forget_interval = Duration::from_millis(500);
     limits.compaction_interval = Duration::from_secs(1);
-    let builder = Catga::builder().limits(limits).service(|_| Heap);
-    let builder = builder.service(|n| Shop { bank, view: n.projection(), table: n.table(), leak });
+    let mut builder = Catga::builder().limits(limits);
+    let routes = match trial {
+        Trial::Faults => {
+            builder = builder.service(|wiring| Shop {
+                bank,
+                view: wiring.projection(),
+                table: wiring.table(),
+            });
+            shop::routes()
+        }
+        Trial::Soak(soak) => {
+            builder = builder.service(|_| Heap::watch()).service(move |wiring| Kiosk {
+                node: wiring.node_handle(),
+                sales: wiring.projection(),
+                soak,
+            });
+            kiosk::routes()
+        }
+    };
     let nats = || Nats::from_env().map(Nats::open_port);
     let (builder, servers) = match backend {
         Backend::Raft => (builder, None),
@@ -57,5 +73,5 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
             builder.servers(servers).data_dir(data).start().await?
         }
     };
-    Ok(catga::serve(node, routes(trial)).await?)
+    Ok(catga::serve(node, routes).await?)
 }

@@ -30,24 +30,23 @@ impl Nodes {
         let disks = names.clone().map(|name| Disk::of_size(&plan.dir.join(name), DISK_BYTES));
         let disks = match plan.trial {
             Trial::Faults => disks.collect(),
-            Trial::Soak { .. } => Err("a soak needs none".to_owned()),
+            Trial::Soak(_) => Err("a soak needs none".to_owned()),
         };
         let first = free_port(NODES);
         let members = (first..).take(NODES).map(|port| format!("http://127.0.0.1:{port}"));
         let members = members.collect::<Vec<_>>().join(",");
-        let (backend, segment) = (plan.backend.to_string(), (plan.segment_bytes >> 10).to_string());
-        let trial: &[&str] = match plan.trial {
-            Trial::Faults => &["--workload"],
-            Trial::Soak { leak: false } => &["--soak"],
-            Trial::Soak { leak: true } => &["--soak", "--leak"],
+        let backend = plan.backend;
+        let segment = plan.segment_bytes >> 10;
+        let trial = match plan.trial {
+            Trial::Faults => "--workload".to_owned(),
+            Trial::Soak(soak) => format!("--soak {} --leak {}", soak.load, soak.leak_bytes),
         };
-        let arguments =
-            [trial, &["--node", "--over", &backend, "--segment-kib", &segment]].concat();
+        let arguments = format!("{trial} --node --over {backend} --segment-kib {segment}");
         let options = names.map(|name| {
             let mut options = ServerOptions::new(&plan.program, plan.dir.join(&name).join("data"))
                 .node(&name)
                 .log(plan.dir.join(format!("{name}.log")))
-                .arguments(&arguments)
+                .arguments(arguments.split(' '))
                 .variable("RUST_LOG", "warn,catga_journal=info,catga_tape::cuts=debug")
                 .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
                 .variable(node::BANK, bank(plan).to_string_lossy());

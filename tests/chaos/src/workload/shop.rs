@@ -17,9 +17,6 @@ use catga::utoipa::{self, ToSchema};
 use self::records::{
     Carried, Closed, Counted, Ledger, LedgerTable, Opened, Order, Paid, Stage, Till, Totals,
 };
-use super::soak::heap::GetHeapBytes;
-use super::soak::leak::Leak;
-use super::{PATIENCE, Trial};
 
 /// The number of long streams, for which the commands compete.
 const TILLS: u32 = 8;
@@ -90,7 +87,7 @@ pub(super) struct Ledgers {
 }
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
-pub(super) enum ShopError {
+pub(crate) enum ShopError {
     #[error("the order was cancelled")]
     #[rejection(code = "order.cancelled")]
     Cancelled,
@@ -104,7 +101,6 @@ pub(super) struct Shop {
     pub(super) bank: PathBuf,
     pub(super) view: View<Ledger>,
     pub(super) table: Table<LedgerTable>,
-    pub(super) leak: Option<Leak>,
 }
 
 #[service]
@@ -149,9 +145,6 @@ impl Shop {
     }
 
     async fn rate(&self, cmd: Rate, tx: &mut Tx) -> Answer<()> {
-        if let Some(leak) = &self.leak {
-            leak.grow(cmd.order).map_err(|error| Fault::internal(error.to_string()))?;
-        }
         Ok(count(tx, Stage::Rated, cmd.order).await?)
     }
 
@@ -189,16 +182,10 @@ async fn count(tx: &mut Tx, stage: Stage, order: u32) -> Result<(), Fault> {
     Ok(())
 }
 
-pub(super) fn routes(trial: Trial) -> Routes {
-    let rate = match trial {
-        Trial::Faults => post::<Rate>(),
-        // No customer of a soak repeats a rating for longer.
-        Trial::Soak { .. } => post::<Rate>().remembered(PATIENCE * 2),
-    };
+pub(super) fn routes() -> Routes {
     Routes::new("Workload")
         .route("/orders", post::<Place>())
-        .route("/ratings", rate)
+        .route("/ratings", post::<Rate>())
         .route("/sums", post::<SumTills>())
         .route("/ledgers", get::<GetLedgers>())
-        .route("/heap", get::<GetHeapBytes>())
 }

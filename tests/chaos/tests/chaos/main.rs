@@ -185,20 +185,31 @@ fn workload_names_the_faults_that_it_leaves_out() {
 }
 
 #[test]
-fn soak_measures_each_resource_of_each_node() {
-    let (code, said, counts) = shop("--soak --minutes 0", &json!({}));
-    assert_eq!(code, Some(0), "{said}");
-    let rows = counts["soaks"]["raft"][0]["growth"].as_array().expect("rows");
-    assert_eq!(rows.len(), 3 * 9, "{counts}");
+fn soaks_of_orders_and_of_sagas_pass() {
+    for load in ["orders", "sagas"] {
+        let (code, said, counts) = shop(&format!("--soak {load} --orders 100"), &json!({}));
+        assert_eq!(code, Some(0), "{said}");
+        assert!(count(&said, "orders") >= 100, "{said}");
+        let rows = counts["soaks"]["raft"][0]["growth"].as_array().expect("rows");
+        assert_eq!(rows.len(), 3 * 9, "{counts}");
+    }
 }
 
 #[test]
-fn planted_leaks_fail_the_soak() {
-    let (code, said, _) = shop("--soak --minutes 0 --leak", &json!({}));
+fn planted_leak_of_the_heap_fails_a_soak() {
+    // So few orders show only a large leak.
+    let (code, said, _) = shop("--soak --orders 300 --leak 250000", &json!({}));
     assert_eq!(code, Some(1), "{said}");
-    for resource in ["memory", "heap", "threads", "descriptors", "other files", "other bytes"] {
-        assert!(said.lines().any(|it| it.contains(resource) && it.ends_with("LEAKS")), "{said}");
+    for resource in ["memory", "heap"] {
+        let leaks = |line: &str| line.contains(resource) && line.ends_with("LEAKS");
+        assert!(said.lines().any(leaks), "{said}");
     }
+}
+
+#[test]
+fn surplus_order_fails_the_audit_of_a_soak() {
+    let (code, said, _) = shop("--soak --minutes 0 --lie", &json!({}));
+    assert!(code == Some(1) && said.contains("the view of node3 has"), "{said}");
 }
 
 #[test]
@@ -215,6 +226,9 @@ fn wrong_options_are_explained_before_anything_runs() {
         }
     }
     for line in ["--soak --workload", "--soak --nodes 5", "--workload --former x", "--over nats"] {
+        assert_eq!(run(line, &counts).0, Some(2), "{line}");
+    }
+    for line in ["--soak carts", "--soak --orders 9 --minutes 1", "--workload --orders 9"] {
         assert_eq!(run(line, &counts).0, Some(2), "{line}");
     }
     let (code, said) = run("--soak", &counts);

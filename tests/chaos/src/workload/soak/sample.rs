@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 pub(super) enum Resource {
     /// Resident or swapped, without mapped files.
     MemoryBytes,
-    /// Allocated by Rust code, and not freed.
+    /// Allocated by Rust code and not freed, at the lowest point since the last sample.
     HeapBytes,
     Threads,
     Descriptors,
@@ -107,5 +107,28 @@ impl Sample {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+
+    use super::*;
+
+    #[test]
+    fn a_sample_has_the_descriptors_of_the_process_and_each_file_by_its_kind() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let sizes = [("journal/history", 100), ("journal/index", 20), ("log", 3)];
+        for (folder, bytes) in sizes {
+            fs::create_dir_all(dir.path().join(folder)).expect("made");
+            fs::write(dir.path().join(folder).join("file"), vec![0; bytes]).expect("written");
+        }
+        let _open: Vec<_> = (0..200).map(|_| File::open(dir.path()).expect("opened")).collect();
+
+        let sample = Sample::take(std::process::id(), dir.path(), 7, 1).expect("measured");
+        let [memory, heap, threads, descriptors, on_disk @ ..] = sample.used;
+        assert!(memory > 0 && heap == 7 && threads > 0 && descriptors > 200, "{sample:?}");
+        assert_eq!(on_disk, [1, 2, 100, 20, 3]);
     }
 }
