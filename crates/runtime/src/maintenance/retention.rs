@@ -68,7 +68,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// While the task waits for an entry to become due, it checks the journal time at least this often.
 const SLEEP_MAX: Duration = Duration::from_hours(1);
 
-/// After a round, the task pauses at least this long per due entry that is still queued: 100 s for 100,000 entries.
+/// After a round, the task pauses up to this long per due entry that is still queued: 100 s for 100,000 entries.
 /// Every round reads all due entries again, and the pause limits that work to 1% of a core.
 const PAUSE_PER_ENTRY: Duration = Duration::from_millis(1);
 
@@ -132,6 +132,8 @@ impl Retention {
             snapshots.sweep(node).await?;
         }
 
+        let mut forgotten_upto = node.journal.forgotten_upto();
+        let mut advanced_at = host.now();
         loop {
             let wait = queues.time_until_due(commands).await?;
             self.scheduler.waits_to_forget.store(wait.is_some(), Ordering::Relaxed);
@@ -146,6 +148,7 @@ impl Retention {
                     None => entry_watch.changed().await,
                 }
                 host.sleep(POLL_INTERVAL).await;
+                advanced_at = host.now();
                 continue;
             }
 
@@ -185,7 +188,15 @@ impl Retention {
                 progress.report(commands, due).await?;
                 due.count
             };
-            host.sleep(interval.max(PAUSE_PER_ENTRY * entries_left)).await;
+
+            // The long pause is for a queue that is stuck, so it is at most as long as nothing has been forgotten.
+            // Otherwise, with more than 1,000 new entries a second, each pause would collect enough for a longer one.
+            if node.journal.forgotten_upto() > forgotten_upto {
+                forgotten_upto = node.journal.forgotten_upto();
+                advanced_at = host.now();
+            }
+            let stuck_for = host.now().saturating_sub(advanced_at);
+            host.sleep(interval.max(stuck_for.min(PAUSE_PER_ENTRY * entries_left))).await;
         }
     }
 

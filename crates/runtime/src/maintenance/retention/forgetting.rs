@@ -34,7 +34,7 @@ impl Retention {
     ) -> Result<u32, Fault> {
         let commands = &*self.scheduler.commands;
         let journal = &*commands.node.journal;
-        let blockers = Blockers::read(&self.scheduler, own_progress).await?;
+        let mut blockers = Blockers::read(&self.scheduler, own_progress).await?;
         // Take only the entries that were due when this node checked its readers. That check says nothing about entries
         // that have become due since.
         let checked_at_ms = own_progress.at_ms;
@@ -69,6 +69,8 @@ impl Retention {
                 batch.add(journal, entry).await?;
                 if batch.is_full() {
                     mem::take(&mut batch).commit(commands, &blockers).await?;
+                    // A member may report during a long pass. With its former report, all further batches would fail.
+                    blockers = Blockers::read(&self.scheduler, own_progress).await?;
                 }
             }
         }

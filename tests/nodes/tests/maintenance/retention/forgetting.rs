@@ -128,6 +128,25 @@ fn a_cluster_forgets_nothing_that_a_stopped_member_has_not_read() {
     });
 }
 
+#[test]
+fn a_burst_of_ended_streams_does_not_delay_the_forgetting_of_the_next() {
+    run(1, async |host| {
+        let mut limits = Limits::default();
+        limits.forget_interval = SECOND / 10;
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let nodes = cluster.start_all(|_| with_ledger(shop()).limits(limits.clone())).await;
+        let node = &nodes[leader(&nodes)];
+        let burst = (1..=4000).map(|purse| change(node, purse, &[Create, End]));
+        futures_util::future::try_join_all(burst).await.expect("ended");
+        host.sleep(SECOND + SECOND / 2).await;
+        change(node, 0, &[Create, End]).await.expect("ended");
+
+        // A follower that paused a millisecond for each entry of the burst would not have reported yet.
+        host.sleep(31 * SECOND + SECOND / 2).await;
+        assert_eq!(versions(node, 0).await, [2]);
+    });
+}
+
 /// Fails at the second deposit into the first purse.
 struct FirstDeposits;
 
