@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The campaigns of `--long`, as commands of this program.
-const CAMPAIGNS: [(&str, &str); 15] = [
+const CAMPAIGNS: [(&str, &str); 17] = [
     ("simulated node", "sim --nodes 1 --seeds 100"),
     ("simulated clusters", "sim --seeds 200"),
     ("simulated sagas", "sim --sagas --seeds 100"),
@@ -40,6 +40,8 @@ const CAMPAIGNS: [(&str, &str); 15] = [
     ("workload over PostgreSQL", "chaos --workload --over postgres --minutes 3"),
     ("workload over Redis", "chaos --workload --over redis --minutes 3"),
     ("workload over MongoDB", "chaos --workload --over mongodb --minutes 3"),
+    ("soak of orders", "chaos --soak orders"),
+    ("soak of sagas", "chaos --soak sagas"),
     ("drills", "chaos --drill"),
     ("fuzzing", "fuzz --minutes 0.2"),
 ];

@@ -62,8 +62,6 @@ const LONG: &[&str] = &[
     // The workload runs on the same logs, under the same faults.
     "neither_loses_nor_duplicates_acknowledged_orders",
     // Like the searches, they test the tools of the campaigns, which run in this tier too.
-    "planted_leaks_fail_the_soak",
-    "soak_measures_each_resource_of_each_node",
     "false_acknowledgement_fails_the_run",
     "workload_names_the_faults_that_it_leaves_out",
     // Simulated nodes and the chaos run have the same faults.
