@@ -2,8 +2,8 @@
 //!
 //! Suppose that a client loses the answer to `{"bike": 7}`, and repeats the request after a release has added
 //! `note: Option<String>`. The retry is now encoded as `{"bike": 7, "note": null}`, and so has other hashes than the
-//! recorded command. The journal has only those hashes. So this file leaves out each combination of empty fields, and
-//! the retry is compared in each of these forms.
+//! recorded command. The journal has only those hashes. So this file leaves out each combination of the fields that have
+//! their defaults, and the retry is compared in each of these forms.
 
 use bytes::Bytes;
 use rmpv::Value;
@@ -25,7 +25,7 @@ pub(super) struct Codec<'a> {
     pub(super) is_same_command: &'a dyn Fn(&[u8]) -> bool,
 }
 
-/// The payloads that lack some empty fields of `payload`, and still mean the same command.
+/// The payloads that lack some fields of `payload`, and still mean the same command.
 pub(super) fn former_payloads(payload: &[u8], codec: &Codec<'_>) -> Vec<Bytes> {
     if payload.len() > PAYLOAD_BYTES_MAX {
         return Vec::new();
@@ -33,13 +33,13 @@ pub(super) fn former_payloads(payload: &[u8], codec: &Codec<'_>) -> Vec<Bytes> {
     let Some(value) = (codec.decode)(payload) else { return Vec::new() };
     let without = |names: &[&Value]| {
         let mut value = value.clone();
-        remove_empty_fields(&mut value, names);
-        // A required field may be empty too, and the default of a missing `bool` may be true.
+        remove_fields(&mut value, names);
+        // That fails for a required field, and for one whose value is not its default.
         (codec.encode)(&value).filter(|former| (codec.is_same_command)(former))
     };
 
     let mut names = Vec::new();
-    find_empty_fields(&value, &mut names);
+    find_fields(&value, &mut names);
     names.retain(|name| without(&[name]).is_some());
     names.truncate(FIELDS_MAX);
 
@@ -52,40 +52,29 @@ pub(super) fn former_payloads(payload: &[u8], codec: &Codec<'_>) -> Vec<Bytes> {
     combinations[1..].iter().filter_map(|names| without(names)).collect()
 }
 
-/// Adds the names of the empty fields within `value`. The last come first, since a new field is usually appended.
-fn find_empty_fields<'v>(value: &'v Value, names: &mut Vec<&'v Value>) {
+/// Adds the names of the fields within `value`. The last come first, since a new field is usually appended.
+fn find_fields<'v>(value: &'v Value, names: &mut Vec<&'v Value>) {
     match value {
-        Value::Array(items) => items.iter().for_each(|item| find_empty_fields(item, names)),
+        Value::Array(items) => items.iter().for_each(|item| find_fields(item, names)),
         Value::Map(fields) => {
             for (name, field) in fields.iter().rev() {
-                if is_empty(field) && names.len() < NAMES_MAX && !names.contains(&name) {
+                if names.len() < NAMES_MAX && !names.contains(&name) {
                     names.push(name);
                 }
-                find_empty_fields(field, names);
+                find_fields(field, names);
             }
         }
         _ => {}
     }
 }
 
-fn remove_empty_fields(value: &mut Value, names: &[&Value]) {
+fn remove_fields(value: &mut Value, names: &[&Value]) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| remove_empty_fields(item, names)),
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_fields(item, names)),
         Value::Map(fields) => {
-            fields.retain(|(name, field)| !(is_empty(field) && names.contains(&name)));
-            fields.iter_mut().for_each(|(_name, field)| remove_empty_fields(field, names));
+            fields.retain(|(name, _field)| !names.contains(&name));
+            fields.iter_mut().for_each(|(_name, field)| remove_fields(field, names));
         }
         _ => {}
-    }
-}
-
-/// True for `None`, and for the `Default` of a `bool`, a number, a text or a collection.
-fn is_empty(value: &Value) -> bool {
-    match value {
-        Value::Nil | Value::Boolean(false) => true,
-        Value::String(text) => text.as_bytes().is_empty(),
-        Value::Array(items) => items.is_empty(),
-        Value::Map(fields) => fields.is_empty(),
-        other => other.as_f64() == Some(0.0),
     }
 }
