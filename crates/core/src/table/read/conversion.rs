@@ -37,7 +37,9 @@ pub(super) fn read_row(row: Row<'_>, read: &mut Read<'_>) -> Result<(), ReadRowE
     }
     search.remove_untagged(&mut refused);
     if result.is_ok() {
-        refused.retain(|refusal| !refusal.is_of_text());
+        // An item of PostgreSQL's `array_agg` of JSON still fails, or a flattened `Option` would be `None`.
+        let is_item = |refusal: &Refusal| row.values.iter().any(|value| has_item(value, refusal));
+        refused.retain(|refusal| !refusal.is_of_text() || is_item(refusal));
     }
     // What is still refused is no column. It is an item of an array, or in the JSON that was converted last.
     let Some(refusal) = refused.first() else { return result };
