@@ -365,7 +365,7 @@ async fn both_limits_hold_in_the_router_of_the_program() {
     let routes = Routes::new("")
         .route("/me", get::<WhoAmI>())
         .route("/orders/{order}/track", post::<Track>())
-        .total_rate(Rate::per_hour(3))
+        .total_rate(Rate::per_hour(2))
         .concurrent_requests(1);
     let app = TestApp::new(node, routes);
     let track = format!("POST /orders/{ORDER}/track");

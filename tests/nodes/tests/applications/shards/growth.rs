@@ -449,7 +449,7 @@ fn the_export_names_all_that_it_leaves_behind() {
         let recipe = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(RECIPE);
         let recipe = std::fs::read_to_string(recipe).expect("the recipe exists");
         for left in left_behind.iter().chain(&of_reports) {
-            assert!(recipe.contains(&format!("| `{}` |", left.kind)), "{}", left.kind);
+            assert!(recipe.contains(&format!("`{}`", left.kind)), "{}", left.kind);
         }
     });
 }

@@ -288,7 +288,8 @@ fn a_single_node_that_cuts_its_log_loses_nothing_with_its_disk() {
         assert_eq!(node.position().incarnation, before.incarnation);
         order(&node, "alice").await;
         assert_eq!(count(&node, "alice").await, 101);
-        bucket.pass(2).await;
+        // The cut follows the next backup, at the leader's next check of the log.
+        bucket.pass(3).await;
         assert!(cluster.server().ends().first > first + 40);
         assert_eq!(node.health().degraded, [""; 0]);
     });
