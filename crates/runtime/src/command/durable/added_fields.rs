@@ -2,8 +2,8 @@
 //!
 //! Suppose that a client loses the answer to `{"bike": 7}`, and repeats the request after a release has added
 //! `note: Option<String>`. The retry is now encoded as `{"bike": 7, "note": null}`, and so has other hashes than the
-//! recorded command. The journal has only those hashes. So this file leaves out each combination of the fields that have
-//! their defaults, and the retry is compared in each of these forms.
+//! recorded command. The journal has only those hashes. So this file leaves out each combination of the fields that
+//! have their defaults, and the retry is compared in each of these forms.
 
 use bytes::Bytes;
 use rmpv::Value;
