@@ -7,5 +7,6 @@ runs:
     - shell: bash
       run: |
         sudo apt-get update
-        sudo RUNLEVEL=1 apt-get install --yes --no-install-recommends pgbouncer prometheus tinyproxy-bin
+        sudo RUNLEVEL=1 apt-get install --yes --no-install-recommends \
+          btrfs-progs e2fsprogs iproute2 pgbouncer prometheus tinyproxy-bin
     - uses: mamba-org/setup-micromamba@v2
