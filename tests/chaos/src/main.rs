@@ -310,7 +310,7 @@ fn failure_in(outcome: &Outcome, lasts: Duration) -> Option<String> {
         return Some("a resource does not level off; samples.csv has its course".to_owned());
     }
     if *unforgotten > 0 {
-        return Some(format!("forgetting does not keep up: about {unforgotten} orders are left"));
+        return Some(format!("forgetting has stalled: about {unforgotten} orders are left"));
     }
     // A soak that ends by its number of orders has lasted as long as they took.
     let lasts = happened.get("seconds").map_or(lasts, |seconds| Duration::from_secs(*seconds));

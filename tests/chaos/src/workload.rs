@@ -100,7 +100,7 @@ pub struct Outcome {
     pub left_out: BTreeMap<&'static str, String>,
     /// How each resource of each node has grown. Only a soak measures that.
     pub growth: Vec<Growth>,
-    /// About how many orders of a soak were still not forgotten two minutes after its end. Any such order fails it.
+    /// About how many orders were left when forgetting stalled after a soak. Any such order fails it.
     pub unforgotten: u32,
 }
 

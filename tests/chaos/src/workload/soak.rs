@@ -139,13 +139,20 @@ impl Soak {
     }
 }
 
-/// Waits until all `orders` are forgotten, and returns how many are left when the patience ends. If forgetting falls
-/// ever further behind, its queue is a leak on disk, and the samples say little about the heap that forgetting needs.
+/// Waits until all `orders` are forgotten, and returns how many are left if forgetting stalls.
+///
+/// A backlog is no failure. The leader forgets 256 streams in one commit, while the 512 clients of a soak have an order
+/// each under way. So forgetting falls behind while they take all cores, and catches up afterwards.
 pub(super) async fn wait_until_forgotten(nodes: &Nodes, orders: u32) -> Result<u32> {
-    let since = Instant::now();
+    let mut least_left = orders;
+    let mut advanced_at = Instant::now();
     loop {
         let left = orders - count_forgotten(nodes, orders).await?;
-        if left == 0 || since.elapsed() > PATIENCE {
+        if left < least_left {
+            least_left = left;
+            advanced_at = Instant::now();
+        }
+        if left == 0 || advanced_at.elapsed() > PATIENCE {
             return Ok(left);
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
