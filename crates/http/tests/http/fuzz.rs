@@ -135,6 +135,21 @@ async fn answered(app: &Router, request: Request<Body>) -> (Response<()>, Vec<u8
     (Response::from_parts(parts, ()), body.to_vec())
 }
 
+/// Turns `100.0` into `100`. A route takes both for an integer, as JSON Schema does, while serde takes only the latter.
+fn with_integers(value: Value) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(with_integers).collect(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, field)| (name, with_integers(field))).collect()
+        }
+        Value::Number(number) if number.is_f64() => match number.as_f64() {
+            Some(whole) if whole.fract() == 0.0 => Value::from(whole as i64),
+            _ => Value::Number(number),
+        },
+        other => other,
+    }
+}
+
 /// The response has a documented status, an error is a problem document with the same status, and only a
 /// valid order is created.
 #[test]
@@ -162,7 +177,8 @@ fn every_request_has_a_documented_answer() {
             let is_order = method == Method::POST && path == "/orders";
             if is_order {
                 assert_eq!(status, StatusCode::CREATED, "{text}");
-                let order: CreateOrder = serde_json::from_slice(&sent).expect("it is an order");
+                let sent = with_integers(serde_json::from_slice(&sent).expect("it is JSON"));
+                let order: CreateOrder = serde_json::from_value(sent).expect("it is an order");
                 let reply: Value = serde_json::from_slice(&body).expect("a reply");
                 assert_eq!(reply["customerId"], order.customer_id);
                 assert!(response.headers().contains_key("location"));
