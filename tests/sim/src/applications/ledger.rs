@@ -82,24 +82,31 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Adds a booking, unless it is known.
-    pub(super) fn add(&mut self, offset: Offset, booking: Booking) -> Result<(), Violation> {
+    /// Adds a booking that has committed at `now_ms`, unless it is known.
+    pub(super) fn add(
+        &mut self,
+        offset: Offset,
+        booking: Booking,
+        now_ms: u64,
+    ) -> Result<(), Violation> {
         if !self.numbers.insert(booking.number) {
             return Ok(());
         }
-        let verdict = self.check(booking);
+        let verdict = self.check(booking, now_ms);
         self.all.push(Counted { booking, offset, is_lost: false });
         verdict
     }
 
-    fn check(&self, Booking { entry, id, at_ms, .. }: Booking) -> Result<(), Violation> {
+    fn check(&self, Booking { entry, id, .. }: Booking, now_ms: u64) -> Result<(), Violation> {
         let is_direct = entry == Entry::Deposited;
         if self.are_jobs_held && entry.application() == Application::Payments && !is_direct {
             let what = format!("{entry:?} {id} ran on a restored callee before `imports resume`");
             return Err(Invariant::Durability.broken(what));
         }
+        // The age of a key counts at the commit of a retry, not at its handler. A retry may wait behind a hung disk
+        // while its machine is suspended for 36 hours, and its key then expires first.
         let is_remembered = |it: &Counted| {
-            !is_direct || Duration::from_millis(at_ms - it.booking.at_ms) < KEY_RETENTION
+            !is_direct || Duration::from_millis(now_ms - it.booking.at_ms) < KEY_RETENTION
         };
         // A restored caller repeats its own commands, whose sends get new keys, and forgets a replaced compensation.
         let may_repeat = id <= self.rewound_upto

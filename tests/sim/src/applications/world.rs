@@ -189,7 +189,7 @@ impl Observer for World {
         for booking in events.iter().filter_map(|it| booking_of(&it.name, &it.payload)) {
             self.host.trace().note(format_args!("{booking:?} at {offset}"));
             self.evaluate(Invariant::ExactlyOnce);
-            if let Err(violation) = self.ledger.lock().add(offset, booking) {
+            if let Err(violation) = self.ledger.lock().add(offset, booking, self.now_ms()) {
                 self.report(violation);
             }
         }
