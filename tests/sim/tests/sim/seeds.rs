@@ -87,6 +87,13 @@ fn seeds_that_once_failed_pass() {
     }
 }
 
+/// A retry waits behind a hung disk while all machines are suspended for 36 hours. Its key has expired when it commits,
+/// so the second deposit is no violation.
+#[test]
+fn seeds_that_once_failed_pass_between_applications() {
+    exercise(Nodes::Applications, [1_050_200], 10_000);
+}
+
 #[test]
 fn applications_agree_after_calls_that_were_lost_doubled_and_delayed() {
     exercise(Nodes::Applications, 4..=6, 3_000);
