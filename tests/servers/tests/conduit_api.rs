@@ -72,7 +72,8 @@ fn text(value: &Value) -> Result<String> {
 
 #[test]
 fn the_api_is_as_described_for_a_guest() -> Result<()> {
-    Site::start()?.check().with_success_of(&OF_GUESTS).run()
+    // The tool makes up tokens, and an address gets 429 after a burst of 100 wrong ones.
+    Site::start()?.check().allowing_status(429).with_success_of(&OF_GUESTS).run()
 }
 
 #[test]
