@@ -40,6 +40,7 @@ const CLIENTS: Patterns = &[
     "tokio-postgres",
     "tonic",
 ];
+/// JSON is not among them, since SQL carries the lists and objects of tables in it.
 const FORMATS: Patterns = &[
     "bincode",
     "bson",
@@ -50,7 +51,6 @@ const FORMATS: Patterns = &[
     "rkyv",
     "rmp*",
     "ron",
-    "serde_json",
     "serde_yaml",
     "simd-json",
     "sonic-rs",
