@@ -1,7 +1,7 @@
 use std::io;
 use std::time::Duration;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, EnterGuard, Runtime};
 use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
 use tokio::time::{Sleep, sleep};
@@ -36,9 +36,14 @@ impl IoThread {
         self.runtime().spawn(task)
     }
 
+    /// Makes these threads the current runtime, for a constructor that needs one.
+    pub fn enter(&self) -> EnterGuard<'_> {
+        self.runtime().enter()
+    }
+
     /// Returns a timer that any executor can poll, as long as this exists.
     pub fn sleep(&self, duration: Duration) -> Sleep {
-        let _context = self.runtime().enter();
+        let _context = self.enter();
         sleep(duration)
     }
 
