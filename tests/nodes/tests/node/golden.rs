@@ -5,9 +5,13 @@
 //! never changed, because a release that cannot read them would lose data.
 
 mod dead_letters;
+mod ended_sends;
+mod held_jobs;
 mod jobs;
 mod retention;
+mod retry_hints;
 mod tape;
+mod virtual_disk;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,10 +86,12 @@ fn golden() -> Vec<PathBuf> {
         "chains",
         "charts",
         "copy-start",
+        "ended-sends",
         "event-imports",
         "hand-over",
         "handed-over-keys",
         "handed-over-node-keys",
+        "held-jobs",
         "held-time",
         "incidents",
         "index-names",
@@ -106,6 +112,7 @@ fn golden() -> Vec<PathBuf> {
         "rejection-codes",
         "renamed-subscribers",
         "restored-twice",
+        "retry-hints",
         "route-health",
         "routes",
         "saga-id-salt",
