@@ -20,7 +20,7 @@ use crate::{
     TraceContext, next_past,
 };
 
-/// The tag of an imported event. Earlier builds keep a tag in their histories and copies, and would drop a new field.
+/// The tag of an imported event.
 #[doc(hidden)]
 pub const IMPORTED_TAG: &str = "catga.event/imported";
 

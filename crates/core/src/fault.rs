@@ -414,7 +414,7 @@ impl fmt::Display for Fault {
         if self.0.outcome == Outcome::Unknown && self.0.code.outcome() == Outcome::NotExecuted {
             f.write_str(" (it may have been executed)")?;
         }
-        // The code and this wait are a format, which earlier builds and `RetryHints::from_text` of the runtime read.
+        // The code and this wait are a format, which `RetryHints::from_text` of the runtime reads.
         self.0
             .retry_after
             .map_or(Ok(()), |time| write!(f, " (retry after {} ms)", time.as_millis()))

@@ -220,7 +220,7 @@ impl<F: Format> Saga<F> {
     /// An id derived from the saga's key, the number of its run, `name`, and a salt that differs between journals. It
     /// is the same in every attempt, on every node and in every release. It is not secret.
     ///
-    /// On hashed shards, the id is a key of the saga's shard, unless that shard began with an earlier build.
+    /// On hashed shards, the id is a key of the saga's shard, unless that shard's journal was founded without such ids.
     ///
     /// ```
     /// # fn example(saga: &catga::Saga, line: u32) {

@@ -23,7 +23,7 @@ pub(crate) enum Comparison {
 /// The proof of the bookmark right after `message`.
 pub(crate) fn of(message: &BrokerMessage, time: Timestamp) -> u64 {
     let hash = Bookmark::proof_of(message, time.to_millis().unwrap_or(-1).cast_unsigned());
-    // Earlier releases hashed the producer's time of such a record, which librdkafka does not tell.
+    // Stored bookmarks may have a hash of the producer's time of such a record, which librdkafka does not tell.
     if matches!(time, Timestamp::LogAppendTime(_)) { marked(0, hash) } else { hash }
 }
 

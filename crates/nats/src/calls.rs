@@ -76,9 +76,9 @@ const REFUSALS_MAX: usize = 4;
 ///   without a `Tx` end in doubt.
 /// - When a server of a cluster freezes, its clients leave it within 2 s. A client that sends much data needs about
 ///   10 s.
-/// - New calls avoid a frozen node of the callee within 2 s. That does not work with an earlier build, another
-///   language, or narrower permissions for `catga-reply`. The node then gets calls until NATS drops it, so set the
-///   server's `ping_interval` to a few seconds.
+/// - New calls avoid a frozen node of the callee within 2 s. That does not work with another language, or with narrower
+///   permissions for `catga-reply`. The node then gets calls until NATS drops it, so set the server's `ping_interval`
+///   to a few seconds.
 #[derive(Clone)]
 pub struct NatsCalls {
     shared: Arc<Shared>,

@@ -16,7 +16,7 @@ use crate::{DecodeError, DomainError, Format, encoded};
 pub struct EncodedRejection {
     /// The value in the format of its message. It names the variant as serde does.
     pub payload: Bytes,
-    /// Its [code](DomainError::code); none from an earlier build.
+    /// Its [code](DomainError::code); none if it was stored without one.
     pub code: Option<Arc<str>>,
 }
 

@@ -38,7 +38,7 @@ pub(crate) struct Saved {
 struct Header {
     node: String,
     heads: [Head; 2],
-    /// A key that only a newer build understands is skipped with its slots.
+    /// A key of an unknown metric is skipped with its slots.
     keys: Vec<serde_json::Value>,
     remembered: Remembered,
 }

@@ -1,8 +1,8 @@
 //! Lets the calls that are ready at the same time share one message, and their answers too.
 //!
-//! It owns the subjects for which a callee has offered that, and the calls that wait in a batch. Single requests and
-//! responses go in and out. `docs/internals/calls.md` has the rules. The port carries one response for a request, so a
-//! batch above it would wait for its slowest call.
+//! A callee offers batches for each subject separately, since a handler without a `Tx` takes none. The rest of the
+//! transport sees only single requests and responses. `docs/internals/calls.md` has the rules. The port carries one
+//! response for a request, so a batch above it would wait for its slowest call.
 
 mod callee;
 mod caller;

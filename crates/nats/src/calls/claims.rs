@@ -16,7 +16,7 @@ pub(super) async fn send(calls: &NatsCalls, claim: Bytes) -> Result<Option<Bytes
     let (connection, application) = (calls.connection().await?, &calls.shared.application);
     let (link, subject) = (connection.link(), wire::claims(application));
     let mut denials = link.denials();
-    // The permissions for earlier builds deny it, and the server would log each further one.
+    // With `allow_responses` the server denies the subject, and would log each further claim.
     if denials.borrow().has_named(&subject) {
         return Ok(None);
     }

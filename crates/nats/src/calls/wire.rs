@@ -82,7 +82,6 @@ pub(crate) fn read_subject<'a>(subject: &'a str, callee: &str) -> Option<(&'a st
 }
 
 /// The server does not check a reply subject. Any other one would let the caller publish with the callee's permissions.
-/// Earlier builds do not name the callee in it.
 pub(crate) fn is_inbox_of(reply: &str, caller: &str) -> bool {
     let owner = reply.strip_prefix(REPLIES).and_then(|rest| rest.split_once('.'));
     owner.is_some_and(|(owner, rest)| owner == caller && !rest.split('.').any(str::is_empty))

@@ -142,7 +142,7 @@ impl Link {
             echo = pending.response() => echo.map(drop).ok_or(RequestError::Disconnected),
             _ = denials.wait_for(|it| it.of_subscription().is_some() || it.has_named(&subject)) => Ok(()),
         };
-        // The permissions for earlier builds deny it.
+        // With `allow_responses` the server denies the echo, which is no problem.
         self.forget_denial_of(&subject);
         echoed
     }

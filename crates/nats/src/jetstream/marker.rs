@@ -7,7 +7,7 @@ use crate::names::Application;
 
 /// Names the kind of store that has the journal of an application, for nodes that lack the settings of that store.
 ///
-/// It is a pointer in a stream of its own: earlier builds take any message in the journal's pointer for a journal.
+/// It is a pointer in a stream of its own, since any message in the journal's pointer means that NATS has the journal.
 #[derive(Debug)]
 pub struct StoreMarker {
     pointer: JetStreamStore,

@@ -7,7 +7,7 @@ use crate::NatsConnection;
 /// Major, minor and patch.
 type Version = (u32, u32, u32);
 
-/// In earlier releases, a new stream leader checked the expected sequence before it had applied its Raft log.
+/// In earlier versions of NATS, a new stream leader checked the expected sequence before it had applied its Raft log.
 const MIN: Version = (2, 11, 0);
 
 /// Fails if the server is too old.

@@ -207,15 +207,11 @@ async fn a_response_outlasts_a_reload_and_the_end_of_its_callee() {
 }
 
 #[tokio::test]
-async fn callers_and_permissions_of_earlier_builds_still_work() {
+async fn a_callee_that_may_only_respond_serves_calls() {
     let mut server = server("");
-    let former = r#"], allow_responses: true"#;
-    reload(&mut server, r#", "catga-reply.*.payments.>"]"#, former).await;
+    reload(&mut server, r#", "catga-reply.*.payments.>"]"#, "], allow_responses: true").await;
     let _serving = serve(&transport(&server, "payments", "payments")).await;
     call(&transport(&server, "orders", "orders"), "charge").await.expect("a response");
-    let request = async_nats::Request::new().inbox("catga-reply.orders.id.1".to_owned());
-    let former = client(&server, "orders").await;
-    former.send_request("catga-call.payments.orders.charge", request).await.expect("a response");
 }
 
 #[tokio::test]

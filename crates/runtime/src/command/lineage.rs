@@ -54,9 +54,9 @@ impl Lineage {
 
     /// The incarnation in which the effect at `position` was first recorded.
     ///
-    /// The search goes back through each restore whose backup contained the effect. An earlier build did not add its
-    /// restores to the list, so the search stops at such a restore. That is intended: that build has already delivered
-    /// the events with keys from the incarnation after its restore, and those keys must not change.
+    /// The search goes back through each restore whose backup contained the effect. A restore from before the journal
+    /// had this list is missing from it, so the search stops there. That is intended: the events have already been
+    /// delivered with keys from the incarnation after that restore, and those keys must not change.
     pub(crate) fn incarnation_of(&self, position: Position) -> u64 {
         let mut incarnation = position.incarnation;
         for restore in self.restores.iter().rev() {

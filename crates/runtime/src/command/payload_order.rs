@@ -63,7 +63,7 @@ pub(crate) fn has_empty_some<T: Serialize>(value: &T) -> bool {
 }
 
 /// True if two order hashes, such as those of [`tuple_order`], prove that their payloads differ. Zero proves nothing,
-/// since earlier builds have recorded zero for every payload.
+/// since a record without an order hash reads as zero.
 pub(crate) const fn tuples_differ(one: u64, other: u64) -> bool {
     one != other && one != 0 && other != 0
 }

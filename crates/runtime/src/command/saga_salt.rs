@@ -15,7 +15,7 @@ use catga_journal::Journal;
 use super::commit::Writes;
 use super::stored::{encode, read};
 
-/// The key of the record with the salt. A journal that an earlier build has created lacks the record, and has no salt.
+/// The key of the record with the salt. A journal that was founded without this record has no salt.
 const KEY: &str = "catga.journal/saga-id-salt";
 
 /// The salt for the sagas that this node begins, once it is known. Zero means that there is no salt.

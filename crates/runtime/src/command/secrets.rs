@@ -53,8 +53,8 @@ impl Secrets {
 
     /// The key that `tx.new_id()` uses while a subscriber handles the event at `offset`.
     ///
-    /// `None` if the event is older than the secret, or if there is no secret. An earlier build may have delivered such
-    /// an event with ids that use no key. A second delivery, such as after a restore, must get the same ids.
+    /// `None` if the event is older than the secret, or if there is no secret. Such an event may have been delivered
+    /// with ids that use no key. A second delivery, such as after a restore, must get the same ids.
     pub(crate) async fn for_delivery(&self, offset: Offset) -> Result<Option<HashKey>, Fault> {
         let secret = self.of_journal().await?;
         Ok(secret.filter(|secret| secret.recorded_at < offset).map(|secret| secret.key))

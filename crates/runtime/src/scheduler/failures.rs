@@ -70,7 +70,7 @@ pub(crate) struct Failures {
     /// True if the attempts have crashed the process.
     #[prost(bool, tag = "5")]
     pub(crate) is_by_crash: bool,
-    /// The [hints](Self::hints) of the last error. `None` if an earlier build has written the record.
+    /// The [hints](Self::hints) of the last error. `None` if the record was stored without them.
     #[prost(message, optional, boxed, tag = "6")]
     stored_hints: Option<Box<RetryHintsRecord>>,
 }

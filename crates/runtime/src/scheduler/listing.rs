@@ -59,7 +59,7 @@ pub(crate) struct ScannedPointer {
     pub(crate) key: StreamName,
     /// The time in its key, without the downtimes since it was set.
     pub(crate) due: Time,
-    /// The command of its job; empty if an older build has written the pointer.
+    /// The command of its job; empty if the pointer was stored without a value.
     pub(crate) command: String,
 }
 

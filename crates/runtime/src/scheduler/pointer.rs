@@ -36,7 +36,7 @@ impl Queue {
 
 /// The value of a pointer. It has what a scanner needs to dispatch the job without reading the job's record.
 ///
-/// The pointers that older builds write have an empty value.
+/// A stored pointer may also have an empty value.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct PointerValue {
     /// The job's command. If it is empty, the scanner asks [`Job::command_of`](super::job::Job::command_of).

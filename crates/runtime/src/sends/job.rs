@@ -185,8 +185,8 @@ impl Job for SendJob {
         background
     }
 
-    /// Reads the command from the send's record. This is needed only if an older build has written the send's pointer,
-    /// since newer pointers name the command.
+    /// Reads the command from the send's record. This is needed only if the send's pointer was stored with an empty
+    /// value.
     ///
     /// The result is empty if the send is gone or cannot be read. Its worker then deals with that.
     fn command_of<'a>(&'a self, name: &'a str) -> CommandOfJob<'a> {

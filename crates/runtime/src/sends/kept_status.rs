@@ -7,8 +7,8 @@
 //! | `catga.agenda/send-ended-until/TIME/NAME` | as long as the second | empty; the keys sort by that time |
 //!
 //! The effect that ends a send replaces the first record by the other two. `tx.unsend` does not: it deletes the send
-//! without reading it, also in an earlier build. So an open status without its send means *cancelled*, and the leader
-//! records that end when it next [tidies](tidy).
+//! without reading it. So an open status without its send means *cancelled*, and the leader records that end when it
+//! next [tidies](tidy).
 
 use std::time::Duration;
 

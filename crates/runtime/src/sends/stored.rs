@@ -5,8 +5,7 @@
 //!
 //! A *pointer* is a record whose key tells the scheduler when a send is due. A large send that has failed has two. Its
 //! *first pointer* is the original one, to which its unchanged record still refers. The second is for the time of its
-//! retry. An older build knows neither the separate record nor the second pointer, and runs the send by its first
-//! pointer.
+//! retry.
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
@@ -109,8 +108,8 @@ impl StoredSend {
             return Ok(true);
         }
 
-        // Fall back to the first pointer if the retry's pointer is gone. That happens if a leader with an older build
-        // deletes the retry's pointer as stale, and then loses its leadership before it runs the send.
+        // A journal may have separate failures whose pointer was deleted as stale. Without the first pointer, that send
+        // would never run.
         Ok(has_first && journal.record(&retry).await?.is_none())
     }
 

@@ -1,6 +1,6 @@
 //! Opens `tests/golden/job-turns`: the data directories of a callee of two nodes, with the notes of three jobs whose
-//! handler takes no `Tx`. An earlier build wrote such a note whenever a node began or ended an attempt. The first node
-//! has made all attempts.
+//! handler takes no `Tx`. There is a note for each begin and each end of an attempt. The first node has made all
+//! attempts.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -71,7 +71,7 @@ async fn load(disk: &SimDisk, from: PathBuf, to: PathBuf) {
 }
 
 #[test]
-fn the_stored_notes_of_an_earlier_build_hold_no_job_up() {
+fn the_stored_notes_of_attempts_hold_no_job_up() {
     run(2, async |host| {
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/job-turns");
         let cluster = TestCluster::on_raft(&host, host.seed(), 2);

@@ -286,7 +286,7 @@ fn the_empty_principal_has_its_own_keys_and_finds_a_saga_under_its_former_id() {
         let answer =
             async |saga: catga::SagaHandle<'_>| saga.status().await.expect("it exists").answer;
         assert_ne!(answer(app.saga().principal("")).await, answer(app.saga()).await);
-        // A saga that a send begins has the id that earlier builds gave to all sagas of this principal.
+        // A saga that a send begins has the former id, which lacks the empty part.
         app.partner.set_transaction(|tx| {
             tx.send(Flow { number: 0 }).after(SECOND);
             ok("")

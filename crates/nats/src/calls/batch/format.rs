@@ -11,7 +11,7 @@ use crate::calls::wire;
 
 const FORMAT: u8 = 1;
 
-/// The content type of a batch of requests. An earlier release refuses it, and runs nothing.
+/// The content type of a batch of requests.
 const MEDIA: &str = "application/vnd.catga.batch";
 
 /// The header of a response by which a callee offers to take batches on the subject of its request.

@@ -17,7 +17,8 @@ use crate::NatsConnection;
 use crate::calls::{batch, wire};
 use crate::connection::link::Link;
 
-/// The queue group spreads the copies of a proof, so that they get past a frozen node and find an earlier build.
+/// The queue group spreads the copies of a proof, so that they get past a frozen node and find a node that refuses
+/// proofs.
 const PROOF_COPIES: usize = 8;
 
 /// The longest wait for a single copy that goes ahead, since the server would deny each copy with an error.

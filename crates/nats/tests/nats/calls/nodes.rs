@@ -1,4 +1,4 @@
-//! Callees with several nodes, of which some are frozen or of an earlier build.
+//! Callees with several nodes, of which some are frozen or refuse proofs.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -263,7 +263,7 @@ async fn the_address_of_a_node_takes_only_what_the_queue_group_would_get() {
 }
 
 #[tokio::test]
-async fn the_nodes_of_an_earlier_build_keep_their_share() {
+async fn nodes_that_refuse_proofs_keep_their_share() {
     let server = server("");
     let (node, _serving) = serve(&transport(&server, "payments", "payments")).await;
     let (former, mut nodes) = (client(&server, "payments").await, Vec::new());

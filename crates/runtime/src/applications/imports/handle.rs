@@ -112,7 +112,7 @@ impl ImportHandle {
     /// - The jobs that the caller has lost are read from the callee's history, which records the sender of each job as
     ///   the caller of its transaction. Such a job leaves the list when the callee has forgotten all events of that
     ///   transaction. So does a step whose saga the caller still has, once the steps of that saga are forgotten.
-    /// - Of the jobs that an earlier build has called or run, only the steps that the callee has lost are listed.
+    /// - Of the jobs that were recorded without their sender, only the steps that the callee has lost are listed.
     /// - One search finds 100,000 jobs of each kind for two applications and one restore. More are reported as a gap.
     ///
     /// # Errors

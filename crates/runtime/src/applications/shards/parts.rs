@@ -136,7 +136,7 @@ impl Shards {
     }
 
     /// Declares that no id from `tx.new_id()` or `saga.id` chooses a shard. Only shards that cannot draw their own ids
-    /// need this: those of [`placed`](Self::placed), and those that began with an earlier build.
+    /// need this: those of [`placed`](Self::placed), and those whose journals were founded without such ids.
     pub fn ids_are_not_keys(self) -> Self {
         self.declare(Kind::Id, "", Sharded::PerShard)
     }
@@ -335,7 +335,7 @@ impl Part<'_> {
                  to the `Shards`"
             ),
             Kind::Id => "an id from `tx.new_id()` or `saga.id` may belong to another shard, since the shards are \
-                         `placed` or their journals began with an earlier build. Let no such id choose a shard, and \
+                         `placed` or their journals are older than drawn ids. Let no such id choose a shard, and \
                          add `.ids_are_not_keys()` to the `Shards`"
                 .to_owned(),
         }

@@ -27,7 +27,7 @@ pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<Idempoten
 }
 
 /// Warns that `command` was sent with an empty or blank key, which usually comes from a variable that was not set. The
-/// command is not refused, since earlier releases have accepted such keys.
+/// command is not refused, since it may be the retry of one that is recorded under that key.
 #[cold]
 pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
     let message = format!(
@@ -61,11 +61,11 @@ pub(crate) fn tenant_outside_key_scope(context: &Context) -> Option<&str> {
 
 /// Refuses a call whose key is recorded for another tenant, so that no tenant gets the answer of another.
 ///
-/// Adding the tenant to the scope of keys would be simpler. But the retry of a command that an earlier build has
-/// recorded would then have a different key, and run again.
+/// Adding the tenant to the scope of keys would be simpler. But the retry of a command that is already recorded would
+/// then have a different key, and run again.
 ///
-/// If the key is recorded without a tenant, the call is reported but not refused, since the first builds recorded no
-/// tenants.
+/// If the key is recorded without a tenant, the call is reported but not refused, since effects from before engine
+/// version 4 have no tenant.
 pub(crate) fn check_tenant(
     node: &NodeContext,
     command: &str,

@@ -117,7 +117,7 @@ impl Admission {
                 let ordered_digests = form.orders.map(|order| with_order(hashes.digest, order));
                 has_same_bytes
                     || ordered_digests.contains(&recorded_digest)
-                    // The earliest builds recorded the digest alone, without mixing in a hash of the element order.
+                    // The oldest effects have the digest alone, without a hash of the element order.
                     || hashes.digest == recorded_digest
             })
         };

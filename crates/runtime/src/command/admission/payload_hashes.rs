@@ -28,8 +28,8 @@ pub(crate) type InspectPayload<'a> = &'a (dyn Fn() -> PayloadShape + Sync);
 pub(crate) struct PayloadShape {
     /// True if equal commands may have different payloads, since a map or set has no fixed order.
     pub(crate) has_unordered_data: bool,
-    /// The two order hashes that a recorded digest may include. This build records the first, which is the
-    /// [`list_order`](crate::command::payload_order::list_order). Earlier builds have recorded the second, which is the
+    /// The two order hashes that a recorded digest may include. New effects record the first, which is the
+    /// [`list_order`](crate::command::payload_order::list_order). Older effects may have the second, which is the
     /// [`tuple_order`](crate::command::payload_order::tuple_order).
     pub(crate) orders: [u64; 2],
     /// The forms in which another release may have recorded the command. That release may have lacked some of its
@@ -73,7 +73,7 @@ impl PayloadHashes {
 
 /// Combines a digest with an order hash, which gives the digest that an effect records. A missing digest stays zero.
 ///
-/// Peers send each other the digest without the order hash, so that a leader of any build can compare it.
+/// Peers send each other the digest without the order hash, since a recorded digest may include either order hash.
 pub(crate) const fn with_order(digest: u64, order: u64) -> u64 {
     if digest == 0 { 0 } else { digest ^ order }
 }

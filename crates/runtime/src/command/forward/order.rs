@@ -83,7 +83,7 @@ impl OrderVerdict {
     /// Converts the protobuf message of a response.
     ///
     /// # Errors
-    /// If this build does not know the kind of the verdict.
+    /// If the kind of the verdict is unknown.
     pub(super) fn read(ordered: wire::Ordered) -> Result<Self, String> {
         let offset = Offset(ordered.offset);
         let condition = ordered.condition;

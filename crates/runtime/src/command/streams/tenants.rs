@@ -4,8 +4,8 @@
 //! `separate_tenants`, a call of another tenant is refused. Otherwise that call goes on, and the node raises a finding.
 //!
 //! The owner is read from the first event of the stream. So all nodes agree on it, and the rule also holds for the
-//! streams that earlier releases began. When retention forgets that event, this file stores the owner in a record if
-//! necessary.
+//! streams from before the program called `separate_tenants`. When retention forgets that event, this file stores the
+//! owner in a record if necessary.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasherDefault, DefaultHasher};

@@ -61,7 +61,7 @@ impl PlannedStep {
 }
 
 impl Sagas<'_> {
-    /// Decodes an event of a saga. Returns `None` for any other event, and for an event that only a later build knows.
+    /// Decodes an event of a saga. Returns `None` for any other event, and for an event of an unknown kind.
     ///
     /// This reads nothing from the journal, so only an event that plans a step gets a `plan`.
     pub fn decode(self, recorded: &RecordedEvent) -> Option<DecodedSagaEvent> {

@@ -284,7 +284,7 @@ impl SagaHandle<'_> {
             let mut saga =
                 Instance::load_into(journal, &self.id, with_ended_run, details.as_deref_mut())
                     .await?;
-            // An earlier build has stored the sagas of the empty principal under another id.
+            // A saga of the empty principal may be stored under its former id.
             if saga.is_none()
                 && let Some(former_id) = self.id.former()
             {

@@ -35,8 +35,7 @@ const EVENTS_PER_READ: usize = 256;
 /// sorted by time.
 const SKEW_MS: u64 = 600_000;
 
-/// Begins the `next` of a search whose first page had the sagas with the whole key. An earlier release reads `0123` as
-/// the offset 123, and so lists those sagas again.
+/// Begins the `next` of a search whose first page had the sagas with the whole key.
 const AFTER_WHOLE_KEY: &str = "0";
 
 /// Which part of the history a page reads.
@@ -215,7 +214,7 @@ impl Sagas<'_> {
         let last = last_event(journal, stream).await?;
         let Some(end) = last.filter(|last| &*last.name == ENDED) else { return Ok(None) };
         let SagaEvent { at_ms: ended_ms, summary: run, .. } = SagaEvent::of(&end)?;
-        // Earlier builds did not record the run's start time in the last event. Use the end time instead.
+        // A last event without a summary lacks the run's start time. Use the end time instead.
         let began_ms = run.map_or(ended_ms, |run| run.began_ms);
 
         // An ended saga has no record, so build a placeholder record for the summary.

@@ -65,8 +65,7 @@ pub struct SagaSummary {
     /// The code of the rejection or the fault that blocks the saga, or with which a step keeps failing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
-    /// Since when the saga has been paused or stuck; `None` also if an earlier build blocked it, without recording the
-    /// time.
+    /// Since when the saga has been paused or stuck; `None` also if its record lacks that time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked: Option<Timestamp>,
     /// The id of the saga's [group](crate::sagas::SagaGroup), if the saga is blocked or failing.

@@ -3,8 +3,8 @@
 //! The saga that the caller `ann` begins with the command `checkout` and the key `1001` has the name
 //! `catga.saga/checkout/1001/ann`. Its stream and its record both have that name.
 //!
-//! The principal `""` is a special case. The names of its sagas end with an empty part. Earlier builds left that part
-//! out, as if there were no principal: `catga.saga/checkout/1001`. [`SagaId::stored`] finds out which of the two names
+//! The principal `""` is a special case. The names of its sagas end with an empty part. Older stored sagas lack that
+//! part, as if there were no principal: `catga.saga/checkout/1001`. [`SagaId::stored`] finds out which of the two names
 //! a saga has.
 
 use std::fmt::Write;
@@ -65,14 +65,14 @@ impl SagaId {
         Self(StreamName::new(CATEGORY, &(command, key, "")))
     }
 
-    /// For a saga of the empty principal, the id that earlier builds gave it. `None` for all other sagas.
+    /// For a saga of the empty principal, its id without the empty part. `None` for all other sagas.
     pub(crate) fn former(&self) -> Option<Self> {
         let SagaParts { command, key, principal } = self.parts();
         (principal?.is_empty()).then(|| Self::new(&command, &key, None))
     }
 
-    /// The id under which the saga is stored. Returns the [former](Self::former) id if an earlier build began the saga
-    /// under that id. Returns `self` in all other cases, including when the saga does not exist yet.
+    /// The id under which the saga is stored. Returns the [former](Self::former) id if the saga began under that id.
+    /// Returns `self` in all other cases, including when the saga does not exist yet.
     pub(crate) async fn stored(self, journal: &dyn Journal) -> Result<Self, Fault> {
         let Some(former) = self.former() else { return Ok(self) };
 

@@ -1,8 +1,7 @@
 //! The part of a saga's event that is only for operators: earlier failures, and who has requested a repair.
 //!
 //! The failed attempts at a step are deleted when the step ends. A note in the event that ends the step keeps their
-//! number and the last error, so that the status can still show them. A replay reads no notes, and earlier builds skip
-//! them.
+//! number and the last error, so that the status can still show them. A replay reads no notes.
 
 use prost::Message;
 

@@ -79,7 +79,7 @@ pub(crate) struct SagaRecord {
     pub(crate) retried_block_ms: u64,
 }
 
-/// The failed attempts at one step. Encoded like an entry of a map, since earlier builds read the failures as a map.
+/// The failed attempts at one step. Encoded like an entry of a map, since stored records have the failures as a map.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct FailingStep {
     #[prost(uint32, tag = "1")]
@@ -117,7 +117,7 @@ pub(crate) struct Blocker {
     /// accept the change.
     #[prost(message, optional, boxed, tag = "6")]
     pub(crate) asked: Option<Box<Plan>>,
-    /// When and by which error the saga was blocked. `None` if an earlier build has blocked it.
+    /// When and by which error the saga was blocked. `None` if the record was stored without that.
     #[prost(message, optional, boxed, tag = "7")]
     pub(crate) origin: Option<Box<BlockOrigin>>,
     /// True if running the saga has crashed the process several times. A starting node skips such a saga in its

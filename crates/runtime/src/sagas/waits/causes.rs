@@ -158,7 +158,7 @@ impl Instance {
     fn cause_of_own_work(&self) -> Cause {
         let began = &self.history.began;
         let mut cause = began.cause.clone().unwrap_or_default();
-        // A saga has no cause if it was begun by a build that did not record causes. It then passes no offset on.
+        // A saga that was stored without a cause passes no offset on.
         cause.offset = if began.cause.is_some() { self.events_from() } else { None };
         cause.add(&began.input.name);
         cause

@@ -88,8 +88,8 @@ impl Instance {
     pub(crate) fn start_of_child(&mut self) -> RunStart {
         let began = &self.history.began;
         let Some(mut cause) = began.cause.clone() else {
-            // An earlier build began this saga, and has not recorded which events the saga's children have received.
-            // With an empty cause, the child gets only the events since its own start.
+            // This saga was stored without a cause, and without the events that its children have received. With an
+            // empty cause, the child gets only the events since its own start.
             return RunStart { cause: Some(Cause::default()), ..RunStart::default() };
         };
         cause.offset = self.events_from();

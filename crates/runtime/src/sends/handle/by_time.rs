@@ -202,7 +202,7 @@ impl Search<'_> {
             }
             pointers += 1;
 
-            // The pointer of an older build names no command.
+            // A pointer with an empty value names no command.
             let is_wanted = pointer.command.is_empty() || self.wants(&pointer.command);
             if !is_wanted || self.brought_forward_ms(pointer.due) != i128::from(downtime_ms) {
                 continue;

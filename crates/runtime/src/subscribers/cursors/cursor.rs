@@ -34,7 +34,7 @@ pub(crate) struct ProcessedRange {
 /// What a cursor alone does not say: where the subscriber began, and what it has processed beyond the cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Coverage {
-    /// The offset after which the subscriber began. `None` if an earlier build of Catga has written the cursor.
+    /// The offset after which the subscriber began. `None` if the cursor was stored without it.
     pub(crate) began: Option<Offset>,
     /// The processed ranges beyond the cursor, in order. The cursor jumps over each range when it gets there.
     ///

@@ -1,8 +1,8 @@
 //! The *parked* events of one stream, which wait behind a failed event so that the stream keeps its order.
 //!
-//! A subscriber's first `limits.parked` parked events are stored one by one, in a format that every build of Catga
-//! reads. Further events extend a *range*, which stores only its first and its last position. So any number of events
-//! can wait. The events between the two ends are read from the history when their turn comes.
+//! A subscriber's first `limits.parked` parked events are stored one by one. Further events extend a *range*, which
+//! stores only its first and its last position. So any number of events can wait. The events between the two ends are
+//! read from the history when their turn comes.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -65,8 +65,7 @@ impl ParkedRange {
         let owner = recorder.owner;
 
         // An event also belongs to the range if it has the same name as the range's first event, which the subscriber
-        // certainly took. This covers ranges from earlier builds of Catga, which did not record a subscriber's event
-        // types.
+        // certainly took. This covers ranges that were stored without the subscriber's event types.
         let first_event = self.first.read(owner.journal()).await?;
         let is_taken = |event: &RecordedEvent| {
             recorder.takes(event)

@@ -21,7 +21,7 @@ use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 
 /// The types of events of one subscriber, by their names, as the journal stores them.
 ///
-/// Earlier builds of Catga neither read nor write this record, so it may be missing for an existing subscriber.
+/// A journal may have the cursor of a subscriber without this record.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct EventNames {
     /// The types that the subscriber takes.

@@ -99,8 +99,8 @@ async fn would_repeat(recorder: &Recorder<'_>, other: &str) -> Result<bool, Faul
         let may_be_same = match other_topic {
             // On balanced nodes, different programs may read one topic, each for its own commands.
             Some(topic) => balance.is_none() || topic.shares_command(inbox),
-            // Earlier builds of Catga did not record the topic. Assume a rename only if this inbox has no offsets yet,
-            // and no other node runs `other`.
+            // The record of `other` was stored without its topic. Assume a rename only if this inbox has no offsets
+            // yet, and no other node runs `other`.
             None => ahead.is_new && !other_runs,
         };
         // On balanced nodes, the newer inbox pauses even if neither has read a message yet. Another node may be running

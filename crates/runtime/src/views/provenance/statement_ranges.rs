@@ -24,8 +24,8 @@ impl Default for StatementRanges {
 }
 
 impl StatementRanges {
-    /// Restores the ranges from a table's stored `Proof`. If `ranges` is empty, because an earlier release wrote the
-    /// proof, the `whole` digest becomes the only range.
+    /// Restores the ranges from a table's stored `Proof`. If `ranges` is empty, because the proof was stored without
+    /// them, the `whole` digest becomes the only range.
     pub(crate) fn of(whole: StatementDigest, ranges: &[StatementDigest]) -> Self {
         Self(if ranges.is_empty() { vec![whole] } else { ranges.to_vec() })
     }

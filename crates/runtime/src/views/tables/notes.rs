@@ -18,8 +18,7 @@ const TAIL: &str = "dead-letters-tail";
 /// The prefix of a dead-letter note if the list has overflowed, so that some waiting effects are *unlisted*: they have
 /// no entry in the list.
 ///
-/// No protobuf message begins with this byte, so earlier releases fail to decode such a note. That is intended: they
-/// know nothing of unlisted effects, and would lose them.
+/// No protobuf message begins with this byte, so the prefix cannot be mistaken for the start of a note.
 const UNLISTED_PREFIX: &[u8] = &[0];
 
 /// Tells an operator how to recover from rows that cannot be used. Several messages end with this text.

@@ -204,7 +204,7 @@ fn answer_under_a_key_is_upcast_or_refused_by_another_release() {
     });
 }
 
-/// Defines a release with version 2 of a command. Without past schemas it records no versions, as earlier builds do.
+/// Defines a release with version 2 of a command. Without past schemas it records no versions.
 macro_rules! invoices {
     ($name:ident $($past:tt)*) => {
         mod $name {

@@ -25,7 +25,7 @@ struct Links {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 struct Mailed {
     id: Uuid,
-    /// True if a client can compute the id, as with earlier builds.
+    /// True if a client can compute the id.
     is_public: bool,
 }
 

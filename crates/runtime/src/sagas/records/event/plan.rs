@@ -42,7 +42,7 @@ pub(crate) struct Plan {
     /// For a `saga.keep()`, the steps whose compensations it removes.
     #[prost(uint32, repeated, tag = "9")]
     pub(crate) kept: Vec<u32>,
-    /// The version of the command; zero if the build that planned the step did not record versions.
+    /// The version of the command; zero if the plan was stored without one.
     #[prost(uint32, tag = "10")]
     pub(crate) schema: u32,
     /// Hashes of the [names](crate::sagas::replay::id_names) that the function has passed to `saga.id`. Only the names
@@ -54,7 +54,7 @@ pub(crate) struct Plan {
     #[prost(message, optional, tag = "12")]
     pub(crate) order: Option<PayloadOrder>,
     /// For a timer, a deadline or a compensation, the id of the build that planned it; zero if that build has no id.
-    /// `None` for other steps, and in the plans of earlier builds.
+    /// `None` for other steps, and in plans that were stored without it.
     #[prost(fixed64, optional, tag = "13")]
     pub(crate) build: Option<u64>,
     /// True if the step may have to wait for its first attempt, for example behind other steps. The timeout in `due`

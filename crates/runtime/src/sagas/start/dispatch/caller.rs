@@ -183,8 +183,7 @@ impl<'a> Caller<'a> {
         let generated = || SagaId::key_of_call(journal.incarnation(), call_id).into();
         let key = context.key.clone().unwrap_or_else(generated);
         if SagaId::has_empty_principal(context) {
-            // An earlier build may have stored such a saga under another id. Read the journal to find out which id
-            // applies.
+            // Such a saga may be stored under its former id. Read the journal to find out which id applies.
             return Box::pin(SagaId::of_empty_principal(command, &key).stored(journal)).await;
         }
         Ok(SagaId::new(command, &key, context.owner_of_key()))

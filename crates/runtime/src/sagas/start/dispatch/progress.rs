@@ -92,7 +92,7 @@ impl Caller<'_> {
 
     /// True if `input` matches the two hashes that a saga has recorded for its own input, `digest` and `order`.
     fn has_hashes(&self, input: Input<'_>, digest: u64, order: u64) -> bool {
-        // Also accept the order hash of an earlier build, which covered only tuples, not lists.
+        // A stored order hash may also cover only tuples, not lists.
         let has_order_of_tuples =
             || (self.schemas.order)(input.payload).is_some_and(|hashes| hashes.tuples == order);
         digest == input.digest && (!tuples_differ(order, input.order) || has_order_of_tuples())

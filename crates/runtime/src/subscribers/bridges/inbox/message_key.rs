@@ -5,8 +5,8 @@
 //! same key and matching hashes, it is a duplicate and is skipped. If the hashes differ, it becomes a dead letter. The
 //! journal stores the keys and the hashes, so their derivation must never change.
 //!
-//! - The *payload hash* covers the body, and ignores the order of JSON fields and list elements. Earlier releases
-//!   compare only this hash.
+//! - The *payload hash* covers the body, and ignores the order of JSON fields and list elements. Older effects have
+//!   only this hash.
 //! - The *digest* covers the whole *content*: the type, the key (`BrokerMessage::key`) and the body of the message.
 //!
 //! A function of [`Inbox::map`] may also read headers, so two messages with the same content can map to different
@@ -136,18 +136,17 @@ impl MessageKey {
         let half = |hash: u64| xxh3_64_with_seed(&hash.to_le_bytes(), content_hash) & LOW_HALF;
         let split_digest = (half(headers_hash) << 32) | half(command_hash);
 
-        // Earlier builds compare a recorded digest with the content hash, and do not understand halves. So record the
-        // split digest only if headers may affect the command: the inbox has a custom mapping, and the message does not
-        // come from an outbox.
+        // Record the split digest only if headers may affect the command: the inbox has a custom mapping, and the
+        // message does not come from an outbox.
         let headers_matter = has_custom_mapping && !is_from_outbox(message);
         let digest = if headers_matter { split_digest } else { content_hash };
         Some(Self { key, payload_hash, content_hash, split_digest, digest })
     }
 
-    /// True if an earlier release has recorded `message`, either as a command or as a dead letter.
+    /// True if `message` is recorded in the oldest form, either as a command or as a dead letter.
     ///
-    /// Such a release replaced invalid UTF-8 in the source and the id, and so may have used another key. It also hashed
-    /// only the body, ignoring the order of JSON fields and list elements.
+    /// That form replaces invalid UTF-8 in the source and the id, and so may have another key. Its hash covers only the
+    /// body, ignoring the order of JSON fields and list elements.
     pub(super) async fn is_recorded_by_earlier_release(
         journal: &dyn Journal,
         scope: String,
@@ -180,15 +179,15 @@ impl MessageKey {
                 let recorded = journal.recorded(MessageId::default(), Some(&self.key)).await?;
                 self.matches_digest(recorded.map_or(0, |(_, digest)| digest))
             }
-            // Some earlier builds have recorded the content hash in place of the payload hash.
+            // Some stored effects have the content hash in place of the payload hash.
             Lookup::PayloadMismatch => self.is_known_by_content(journal, &self.key)?,
         };
         if is_same_message {
             return Ok(Seen::Before);
         }
 
-        // Check whether an earlier build has already made this message a dead letter. Some builds derived the dead
-        // letter's key from the content hash, and not from the payload hash.
+        // Check whether this message is already a dead letter. The keys of some stored dead letters derive from the
+        // content hash, and not from the payload hash.
         let former_dead_letter_key = IdempotencyKey {
             scope: self.key.scope.clone(),
             key: self.dead_letter_key(self.content_hash),
@@ -203,8 +202,8 @@ impl MessageKey {
 
     /// True if the digest `recorded` belongs to this message.
     fn matches_digest(&self, recorded: u64) -> bool {
-        // Zero means that an earlier release has recorded the message without a digest, which counts as a match.
-        // `for_effect` therefore records a digest of zero as 1.
+        // Zero means that the message was recorded without a digest, which counts as a match. `for_effect` therefore
+        // records a digest of zero as 1.
         if recorded == 0 || recorded == self.content_hash.max(1) {
             return true;
         }
@@ -365,7 +364,7 @@ mod tests {
         journal.commit(Effect { directive, ..effect(0, 1) }).await.expect("a session");
         let session = journal.applied().get().0;
 
-        // An earlier build has recorded a message with the content hash 1, and a dead letter for one with the hash 2.
+        // The journal has a message with the content hash 1, and a dead letter for one with the hash 2.
         let key = idempotency_key("in".to_owned(), "", "id");
         let dead_letter_key =
             IdempotencyKey { key: derived_key(&format!("{}/2", key.key)), ..key.clone() };

@@ -16,8 +16,7 @@ use super::failed_message::PartitionNotice;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
-/// The position of an inbox in a partition. Earlier releases know only `offset`, and drop the other fields when they
-/// write the record.
+/// The position of an inbox in a partition. A stored record may have only `offset`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct PartitionRecord {
     /// The offset in the partition at which reading goes on.

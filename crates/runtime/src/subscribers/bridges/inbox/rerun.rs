@@ -40,7 +40,7 @@ impl DeadLetterRerun<'_> {
         match (failed.message, failed.partition) {
             (Some(message), _) => {
                 // Read CloudEvents attributes from headers whose prefix is meant for another kind of broker. The
-                // message may have been stored by an earlier release, which did not read them.
+                // message may have been stored without those attributes.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
                 let mapped =
                     inbox.command_of(&commands.node, &message).map_err(WorkError::plain)?;
@@ -83,8 +83,8 @@ impl DeadLetterRerun<'_> {
             .ok_or_else(|| WorkError::plain("the inbox has read on in the partition; discard this"))
     }
 
-    /// Reconstructs the origin that `message` had at its first attempt. This is for dead letters from earlier builds,
-    /// which did not store the origin. `error` is the stored error of the message.
+    /// Reconstructs the origin that `message` had at its first attempt. This is for dead letters that were stored
+    /// without their origin. `error` is the stored error of the message.
     ///
     /// Returns `None` if that origin was random, or belongs to another message with the same id.
     async fn derive_first_origin(

@@ -41,7 +41,7 @@ impl<'o> Recorder<'o> {
 
         let recorded = loop {
             match read_progress(journal, subscription.name).await {
-                // The records are unreadable, perhaps because a newer build wrote them. Pause, and read them again when
+                // The records are unreadable, perhaps because their version is unknown. Pause, and read them again when
                 // an operator resumes the subscriber.
                 Err(fault) if fault.code() == FaultCode::Unreadable => {
                     // The node's start waits for this signal. Give it now, so that the pause does not block the start.

@@ -1,6 +1,6 @@
 //! The protobuf messages in the [records](super) of a subscriber, and their conversions.
 //!
-//! Journals hold these messages, and other builds of Catga read them. So the tag of a field never changes.
+//! Journals hold these messages, so the tag of a field never changes.
 
 use catga_core::{Offset, StreamName, Timestamp};
 use prost::Message;
@@ -77,8 +77,7 @@ pub(super) struct EntryRecord {
 
 /// The stored form of a [`FailedEvent`].
 ///
-/// An earlier build knows only the fields up to `at_ms`. It skips the others, and so treats a deferred event (one that
-/// is still being retried) as a dead letter.
+/// A stored record may have only the fields up to `at_ms`. Its event is then a dead letter.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct FailedEventRecord {
     #[prost(message, optional, tag = "1")]
@@ -97,7 +96,7 @@ pub(super) struct FailedEventRecord {
     is_deferred: bool,
     #[prost(bool, tag = "13")]
     is_doubtful: bool,
-    /// `None` if an earlier build has written the record. The hints are then read from the text of `last_error`.
+    /// `None` if the record was stored without hints. The hints are then read from the text of `last_error`.
     #[prost(message, optional, boxed, tag = "12")]
     hints: Option<Box<RetryHintsRecord>>,
 }
