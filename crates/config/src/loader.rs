@@ -137,9 +137,7 @@ impl Loader {
     pub fn load(&self) -> Result<Config, ConfigError> {
         let mut effective = self.variables.clone().unwrap_or_else(of_process);
         effective.retain(|(name, _)| !self.is_own_variable(name));
-        // `collect` would compile a sort.
-        let mut variables = Variables::new();
-        variables.extend(effective.clone());
+        let variables: Variables = effective.iter().cloned().collect();
         let own: Vec<_> = self.sections.iter().map(|(key, _)| key.clone()).collect();
         let paths = SETTINGS.all().into_iter().filter(|setting| setting.path().contains('.'));
         let sections: Vec<_> =

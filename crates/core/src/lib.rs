@@ -22,8 +22,6 @@ mod position;
 mod retry;
 #[doc(hidden)]
 pub mod secret_fields;
-#[doc(hidden)]
-pub mod sorted;
 mod stream;
 
 mod aggregate;

@@ -3,7 +3,7 @@ use std::hash::{BuildHasher, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// A map for lookups, which compiles to a fraction of a B-tree's code. Nothing may depend on its order.
+/// A map for lookups. Nothing may depend on its order.
 pub type FixedMap<K, V> = HashMap<K, V, FixedState>;
 
 /// Hashes the keys of the engine's maps without a random seed, which a deterministic engine cannot have.

@@ -1,7 +1,7 @@
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use catga_core::Offset;
-use catga_core::sorted::{VecMap, VecSet};
 
 use crate::Limits;
 use crate::chunked::{ChunkIndex, ChunkedQueue};
@@ -39,12 +39,12 @@ pub(crate) struct Session {
     /// of their ids, so almost every insertion is at the end.
     pub(crate) ids: ChunkedQueue<(u64, IdRecord)>,
     /// Ids below the low-water mark. Expired ones are ignored, and removed when space is needed.
-    pub(crate) kept: VecMap<u64, KeptId>,
+    pub(crate) kept: BTreeMap<u64, KeptId>,
 }
 
 impl Session {
     pub(crate) fn new(node: Arc<str>) -> Self {
-        Self { node, low_water: 0, ids: ChunkedQueue::default(), kept: VecMap::new() }
+        Self { node, low_water: 0, ids: ChunkedQueue::default(), kept: BTreeMap::new() }
     }
 
     pub(crate) fn find(&self, sequence: u64, time_ms: u64, limits: &Limits) -> SequenceState {
@@ -102,7 +102,7 @@ impl Session {
     /// Keeps the sequences that the mark is about to pass. Returns how far it may be raised.
     fn keep(&mut self, low_water: u64, kept: &[u64], time_ms: u64, limits: &Limits) -> u64 {
         let passed = self.low_water..low_water;
-        let passed: VecSet<u64> = kept.iter().copied().filter(|it| passed.contains(it)).collect();
+        let passed: BTreeSet<u64> = kept.iter().copied().filter(|it| passed.contains(it)).collect();
         // Without a retention time, no sequence is kept.
         if passed.is_empty() || limits.kept_retention_ms == 0 {
             return low_water;

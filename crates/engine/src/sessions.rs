@@ -1,7 +1,6 @@
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, SessionId};
 
 use crate::Limits;
@@ -37,9 +36,9 @@ pub(crate) struct NodeStart {
 /// The open sessions, at most one for each node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sessions {
-    open: VecMap<SessionId, Session>,
+    open: BTreeMap<SessionId, Session>,
     /// The starts of each node, oldest first. The last one opened its session.
-    starts: VecMap<Arc<str>, VecDeque<NodeStart>>,
+    starts: BTreeMap<Arc<str>, VecDeque<NodeStart>>,
 }
 
 impl Sessions {

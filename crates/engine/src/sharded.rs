@@ -2,7 +2,6 @@ use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
 
-use catga_core::sorted;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
@@ -121,7 +120,7 @@ impl<K: Hash + Eq + Clone, V: Clone> ShardedMap<K, V> {
         for entry in self.iter() {
             all.push(entry);
         }
-        sorted::sort_by_key(&mut all, |(key, _)| *key);
+        all.sort_by_key(|(key, _)| *key);
         all
     }
 

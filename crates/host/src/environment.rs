@@ -278,12 +278,8 @@ impl FromStr for Bracketed {
 
 impl<N: Into<String>, V: Into<OsString>> FromIterator<(N, V)> for Environment {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(variables: I) -> Self {
-        // `collect` would compile a sort for each type of iterator.
-        let mut given = BTreeMap::<String, OsString>::new();
-        for (name, value) in variables {
-            given.insert(name.into(), value.into());
-        }
-        Self(Source::Given(given))
+        let given = variables.into_iter().map(|(name, value)| (name.into(), value.into()));
+        Self(Source::Given(given.collect()))
     }
 }
 

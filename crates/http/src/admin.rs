@@ -32,13 +32,13 @@ mod subscribers;
 mod tests;
 pub(crate) mod who_am_i;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
 use axum::http::{Method, StatusCode};
 use catga_core::FaultCode;
-use catga_core::sorted::VecSet;
 use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
 use catga_runtime::MembershipError;
 
@@ -149,7 +149,7 @@ pub(crate) fn unreserved_paths() -> Vec<&'static str> {
 }
 
 /// The first segments of the unreserved paths.
-pub(crate) fn unreserved_roots() -> VecSet<&'static str> {
+pub(crate) fn unreserved_roots() -> BTreeSet<&'static str> {
     each(UNRESERVED).iter().filter_map(|(operation, _)| operation.path.split('/').nth(1)).collect()
 }
 

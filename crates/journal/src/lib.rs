@@ -8,7 +8,6 @@
 
 pub mod failpoints;
 mod former_names;
-mod gather;
 mod memory_log;
 pub mod observed;
 pub mod planted;

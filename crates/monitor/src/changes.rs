@@ -1,9 +1,8 @@
 //! The changes that a node has seen, which the charts mark: its starts, builds, backups and findings, and the leaders
 //! and members of its cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_runtime::{ClusterStatus, FindingCode, MemberState};
 use serde::{Deserialize, Serialize};
 
@@ -86,10 +85,10 @@ pub(crate) struct Seen {
     term: Option<u64>,
     leader: Option<String>,
     /// Each with its vote. Empty before the first look.
-    members: VecMap<String, bool>,
+    members: BTreeMap<String, bool>,
     /// Since when each member is unreachable, and whether that is noted.
-    unreachable: VecMap<String, (u64, bool)>,
-    findings: VecSet<Parameters>,
+    unreachable: BTreeMap<String, (u64, bool)>,
+    findings: BTreeSet<Parameters>,
 }
 
 impl Remembered {
@@ -143,7 +142,7 @@ impl Seen {
         remembered: &mut Remembered,
     ) {
         let (own, is_first) = (status.node.as_str(), self.members.is_empty());
-        let members: VecMap<_, _> =
+        let members: BTreeMap<_, _> =
             status.members.iter().map(|it| (it.name.to_string(), it.has_vote)).collect();
         if let Some(leader) = status.leader.as_ref().map(ToString::to_string) {
             let before = self.leader.replace(leader.clone());
@@ -216,7 +215,7 @@ impl Seen {
 
 /// The changes of all members, newest first. A change that several have seen appears once, at its earliest time.
 pub(crate) fn merge(mut all: Vec<Change>) -> Vec<Change> {
-    sort_by_key(&mut all, |change| change.at_ms);
+    all.sort_by_key(|change| change.at_ms);
     let mut merged = Vec::<Change>::new();
     for change in all {
         let is_same = |earlier: &Change| match change.kind {

@@ -1,11 +1,11 @@
 //! The monitor of one node: its background task, and the questions that it asks and answers.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_host::{AbortOnDrop, BoxFuture};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
 use futures_util::future::join;
@@ -46,7 +46,7 @@ pub struct Monitor(Arc<Shared>);
 struct Shared {
     recorder: Arc<Recorder>,
     sampling: Mutex<Option<AbortOnDrop>>,
-    answers: Mutex<VecMap<&'static str, Answer>>,
+    answers: Mutex<BTreeMap<&'static str, Answer>>,
     nodes: NodesCache,
 }
 
@@ -171,9 +171,9 @@ impl Monitor {
         request: &Result<Bytes, Unanswered>,
     ) -> BoxFuture<'_, Vec<Answered>> {
         let (node, own) = (self.node(), self.node().name());
-        sort_by_key(&mut members, |it| (it.name != own, !it.is_leader, !it.has_vote));
+        members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
         members.truncate(ASKED_MAX);
-        sort_by(&mut members, |a, b| a.name.as_str().cmp(b.name.as_str()));
+        members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
         // The members are few, and `join_all` is much code.
         let mut all: BoxFuture<'_, Vec<Answered>> = Box::pin(async { Vec::new() });
         for member in members {

@@ -3,11 +3,10 @@
 pub(crate) mod causes;
 pub(crate) mod route_health;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use catga_core::Offset;
-use catga_core::sorted::VecSet;
 use catga_runtime::{Finding, FindingCode, Node, Performance};
 
 use self::route_health::{RouteHealth, Step};
@@ -49,7 +48,7 @@ pub struct FailedRequest {
 /// A route is a method and a declared path, such as `GET /orders/{id}`, so no client can add to them.
 #[derive(Default)]
 pub(crate) struct Requests {
-    pub(crate) built_in: VecSet<String>,
+    pub(crate) built_in: BTreeSet<String>,
     /// Sorted by their names.
     pub(crate) routes: Vec<RouteHealth>,
     /// What was applied at each sample, newest first. A request cannot quote people who were erased before it began.

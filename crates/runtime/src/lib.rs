@@ -5,9 +5,6 @@
 //! [`Journal`](catga_journal::Journal). This crate depends on no backend and no HTTP.
 //!
 //! Each feature has a folder, and `ARCHITECTURE.md` lists them in the order in which they may import each other.
-//!
-//! A file that logs declares a `LOG_TARGET`. Operators name these targets in `RUST_LOG`, so a target never changes and
-//! need not be the path of its file.
 
 #![warn(clippy::too_many_lines)]
 

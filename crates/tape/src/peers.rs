@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_core::sorted;
 use catga_host::BoxFuture;
 use catga_journal::{FillLevel, MemberState, MemberStatus, MembershipError, PeerError};
 
@@ -111,7 +110,7 @@ impl Peers {
             status: own.with_engine_version(shared.options.replica.engine_version_max),
             announcement: members.announcement.0.clone(),
         });
-        sorted::sort_by(&mut list, |a, b| a.status.name.cmp(&b.status.name));
+        list.sort_by(|a, b| a.status.name.cmp(&b.status.name));
         list
     }
 

@@ -2,7 +2,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted;
 use catga_host::{AbortOnDrop, Connection, Host, timeout};
 use catga_journal::failpoints::Failpoint;
 use futures_util::StreamExt;
@@ -144,7 +143,7 @@ impl PeerAddresses {
     pub(crate) fn demote(&self, at: &Arc<str>) {
         self.state.send_modify(|state| {
             state.proven.take_if(|proven| proven == at);
-            sorted::sort_by_key(&mut state.found, |address| address == at);
+            state.found.sort_by_key(|address| address == at);
         });
     }
 

@@ -1,6 +1,6 @@
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use catga_core::sorted::VecMap;
 use catga_host::{BoxFuture, Task};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
@@ -35,11 +35,11 @@ pub(crate) struct TransportShared {
 
 #[derive(Default)]
 struct Table {
-    links: VecMap<Address, Arc<OutboundLink>>,
+    links: BTreeMap<Address, Arc<OutboundLink>>,
     /// By connection id.
-    connections: VecMap<u64, Arc<Keepalive>>,
+    connections: BTreeMap<u64, Arc<Keepalive>>,
     last_connection: u64,
-    fences: VecMap<NodeId, Arc<ConnectionFence>>,
+    fences: BTreeMap<NodeId, Arc<ConnectionFence>>,
     is_shut_down: bool,
 }
 

@@ -2,7 +2,8 @@
 //!
 //! It names dead letters by their events, and uses routes that nodes of earlier releases have too.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -158,7 +159,7 @@ fn show(letters: &[DeadLetter], output: Output) -> Done {
 }
 
 fn show_causes(letters: &[DeadLetter], output: Output) -> Done {
-    let mut causes = VecMap::new();
+    let mut causes = BTreeMap::new();
     for DeadLetter { cause, at, .. } in letters {
         let (count, first, last) = causes.entry(cause).or_insert((0_usize, at, at));
         (*count, *first, *last) = (*count + 1, at.min(*first), at.max(*last));

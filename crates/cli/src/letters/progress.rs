@@ -3,7 +3,8 @@
 //! A retried event stays a dead letter until it is delivered. A retried send stops being one at once, so the two are
 //! watched at different routes.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use hyper::StatusCode;
 use serde_json::Value;
 
@@ -46,7 +47,7 @@ pub(super) enum Retried {
 /// One round of questions to a node. It reads the list of each subscriber or table once.
 #[derive(Default)]
 pub(super) struct Poll {
-    lists: VecMap<String, Listed>,
+    lists: BTreeMap<String, Listed>,
 }
 
 impl Poll {

@@ -9,11 +9,10 @@ mod client;
 mod fuzz;
 mod messages;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted::VecSet;
 use catga_journal::EngineVersions;
 use catga_journal::failpoints::Failpoint;
 use openraft::async_runtime::WatchReceiver;
@@ -100,7 +99,7 @@ impl JoinHandler {
                 return Ok(JoinAnswer::DataLost(()));
             }
             Some((id, known)) if (&known.address, known.version) != (&address, version) => {
-                ChangeMembers::SetNodes(node.into_map(*id))
+                ChangeMembers::SetNodes(BTreeMap::from([(*id, node)]))
             }
             Some((id, _)) if members.voter_ids().any(|voter| voter == *id) => {
                 return Ok(JoinAnswer::Member(()));
@@ -122,7 +121,7 @@ impl JoinHandler {
                 Some((_, other)) => {
                     return Ok(JoinAnswer::AddressTaken(other.name.to_string()));
                 }
-                None => ChangeMembers::AddNodes(node.into_map(peer.id)),
+                None => ChangeMembers::AddNodes(BTreeMap::from([(peer.id, node)])),
             },
         };
         tracing::info!(node = %peer.name, address, ?change, "changing the membership");
@@ -187,7 +186,7 @@ impl JoinHandler {
     }
 
     /// The addresses of the members, according to the local log.
-    fn member_addresses(&self) -> VecSet<Address> {
+    fn member_addresses(&self) -> BTreeSet<Address> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();

@@ -7,11 +7,11 @@
 mod options;
 mod peer_request_router;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{Journal, Log, Replica};
@@ -219,7 +219,7 @@ impl Member {
     }
 
     /// The configured addresses, and those of the first members.
-    fn known_addresses(&self, initial: &InitialMembership) -> VecSet<Address> {
+    fn known_addresses(&self, initial: &InitialMembership) -> BTreeSet<Address> {
         let first = initial.members.values().map(|member| Address::from(&*member.address));
         self.options.members.iter().cloned().chain(first).collect()
     }
@@ -257,10 +257,10 @@ impl Member {
         if initial.is_initialized_by(me) {
             log.initialize_if_new(initial.nodes()).await?;
         }
-        let configured: VecSet<Address> = options.members.iter().cloned().collect();
+        let configured: BTreeSet<Address> = options.members.iter().cloned().collect();
         let others = self.known_addresses(initial);
         // A node with a log knows the other members from it.
-        let linked = if has_log { VecSet::new() } else { configured };
+        let linked = if has_log { BTreeSet::new() } else { configured };
         let (host, transport) = (Arc::clone(&self.host), self.transport.clone());
         let own = (me.clone(), options.address.clone());
         let is_initial = initial.contains(me);

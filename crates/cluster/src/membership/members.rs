@@ -1,7 +1,6 @@
 use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_core::sorted;
 use catga_host::{BoxFuture, Host};
 use catga_journal::{
     EngineVersions, Log, MemberState, MemberStatus, MembershipChange, MembershipError,
@@ -45,7 +44,7 @@ impl RaftLog {
                 if is_voter { status } else { status.without_vote() }
             })
             .collect();
-        sorted::sort_by(&mut all, |one, other| one.name.cmp(&other.name));
+        all.sort_by(|one, other| one.name.cmp(&other.name));
         all
     }
 

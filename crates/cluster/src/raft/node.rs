@@ -1,8 +1,6 @@
-use std::collections::BTreeMap;
-
 use catga_core::NodeName;
 
-use crate::{NodeId, StoreId};
+use crate::StoreId;
 
 /// A node in the membership, and so in the log and in snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,13 +26,6 @@ impl Node {
     pub fn with_version(mut self, version: u32) -> Self {
         self.version = version;
         self
-    }
-
-    /// A map with only this node. `BTreeMap::from` would compile a sort.
-    pub(crate) fn into_map(self, id: NodeId) -> BTreeMap<NodeId, Self> {
-        let mut nodes = BTreeMap::new();
-        nodes.insert(id, self);
-        nodes
     }
 }
 

@@ -3,7 +3,7 @@
 //! It runs on the thread of the log's writer. It stores what openraft stores for a cluster of one voter: the
 //! membership as entry 0, and at each start a committed vote for a new term and a blank entry of that term.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -141,7 +141,8 @@ impl Committer {
     }
 
     async fn initialize(&mut self, node: Node) -> Result<(), Fault> {
-        let (voters, nodes) = (BTreeSet::from([self.me]), node.into_map(self.me));
+        let voters = BTreeSet::from([self.me]);
+        let nodes = BTreeMap::from([(self.me, node)]);
         let members = openraft::Membership::new(vec![voters], nodes);
         let members = members.map_err(|error| Fault::internal(error.to_string()))?;
         let entry = self.next_entry(EntryPayload::Membership(members.clone()));

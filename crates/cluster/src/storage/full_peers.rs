@@ -1,8 +1,7 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use openraft::AsyncRuntime;
 use openraft::async_runtime::Instant as _;
 use parking_lot::Mutex;
@@ -19,7 +18,7 @@ type Instant = <Rt as AsyncRuntime>::Instant;
 /// The leader keeps sending entries, so it learns when there is space again.
 #[derive(Clone, Debug)]
 pub(crate) struct PeersWithoutSpace {
-    reports: Arc<Mutex<VecMap<NodeId, Instant>>>,
+    reports: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     ttl: Duration,
 }
 

@@ -11,7 +11,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted;
 use catga_host::{AbortOnDrop, BoxFuture, Host, timeout};
 use catga_journal::Repairable;
 use openraft::async_runtime::WatchReceiver;
@@ -145,7 +144,7 @@ impl RepairTask {
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, node)| Recipient { address: node.address.as_str().into(), id: Some(*id) })
             .collect();
-        sorted::sort_by_key(&mut others, |other| other.id != leader);
+        others.sort_by_key(|other| other.id != leader);
         others
     }
 }

@@ -5,7 +5,7 @@
 //! not valid here. Its log is empty and begins after the backup, so nodes that join start with a
 //! snapshot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,7 +88,7 @@ async fn create_log(
     let Identity { id, name, store, .. } = data.identity().clone();
     let LogIndex { term, index } = snapshot.upto.unwrap_or_default();
     let last = id_of(term, id, index);
-    let node = Node::new(name, "", store).into_map(id);
+    let node = BTreeMap::from([(id, Node::new(name, "", store))]);
     let members = Members::new(vec![BTreeSet::from([id])], node);
     let members = members.map_err(|error| io_error(io::Error::other(error.to_string())))?;
     let last_membership = Membership::new(Some(last), members);

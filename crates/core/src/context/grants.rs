@@ -39,7 +39,7 @@ impl Grants {
 impl<S: Into<String>> FromIterator<S> for Grants {
     fn from_iter<I: IntoIterator<Item = S>>(names: I) -> Self {
         let mut names: Vec<String> = names.into_iter().map(Into::into).collect();
-        crate::sorted::sort(&mut names);
+        names.sort();
         names.dedup();
         Self((!names.is_empty()).then(|| names.into()))
     }

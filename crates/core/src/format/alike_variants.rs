@@ -8,9 +8,9 @@ mod pair;
 mod reading;
 mod sample;
 
-use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 
-use crate::sorted::VecSet;
+use serde::de::DeserializeOwned;
 
 use self::reading::{Complaint, Reading, read};
 use self::sample::{ANY_KEY, Kind, SCALARS, Sample};
@@ -49,7 +49,7 @@ impl AlikeVariants {
         if cfg!(panic = "abort") {
             return None;
         }
-        let mut search = Search { read, seen: VecSet::new(), places: 0 };
+        let mut search = Search { read, seen: BTreeSet::new(), places: 0 };
         // A made-up `Personal` comes from no caller.
         crate::Decryption::allow_stored_in(|| search.explore(Sample::HOLE, 0))
     }
@@ -59,7 +59,7 @@ impl AlikeVariants {
 struct Search {
     read: fn(&Sample) -> Reading,
     /// The explored types, or lists of variants, each with the name under which it was found.
-    seen: VecSet<(Vec<&'static str>, &'static str)>,
+    seen: BTreeSet<(Vec<&'static str>, &'static str)>,
     places: usize,
 }
 

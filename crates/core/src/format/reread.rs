@@ -1,6 +1,7 @@
+use std::collections::BTreeSet;
+
 use super::value_hash::omitted_fields;
 use crate::secret_fields::with_passwords;
-use crate::sorted::VecSet;
 use crate::{Format, Wire};
 
 /// A payload that a type has decoded and encoded again.
@@ -9,7 +10,7 @@ use crate::{Format, Wire};
 pub struct Reread {
     pub bytes: Vec<u8>,
     /// The fields that `skip_serializing_if` has left out, at any depth.
-    pub omitted: VecSet<&'static str>,
+    pub omitted: BTreeSet<&'static str>,
 }
 
 impl Reread {

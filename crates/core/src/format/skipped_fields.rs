@@ -7,6 +7,7 @@
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Read;
 use std::marker::PhantomData;
@@ -18,7 +19,6 @@ use serde::de::{
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::format::value_hash::{converted_fields, omitted_fields};
-use crate::sorted::{VecMap, VecSet};
 use crate::{AlikeVariants, DecodeError, Format, StreamFormat};
 
 /// Stands for the struct of a field that is converted when it is written, and not when it is read.
@@ -70,7 +70,7 @@ type Short = (&'static str, &'static [&'static str]);
 struct Found {
     short: RefCell<Vec<Short>>,
     /// For each watched struct, the number of values that a function of `deserialize_with` or `with` has read.
-    converted: RefCell<VecMap<&'static str, usize>>,
+    converted: RefCell<BTreeMap<&'static str, usize>>,
     /// True if serde has buffered a value, as for `flatten` and `tag`.
     has_unwatched: Cell<bool>,
 }
@@ -78,8 +78,8 @@ struct Found {
 impl Found {
     fn skipped(
         &self,
-        converted: VecMap<&'static str, usize>,
-        omitted: &dyn Fn() -> Option<VecSet<&'static str>>,
+        converted: BTreeMap<&'static str, usize>,
+        omitted: &dyn Fn() -> Option<BTreeSet<&'static str>>,
     ) -> Option<&'static str> {
         let is_one_way = |(wrapper, written): (&'static str, usize)| {
             let read =

@@ -5,10 +5,9 @@ mod serializer;
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-
-use crate::sorted::{VecMap, VecSet};
 
 use self::serializer::hash;
 
@@ -38,14 +37,14 @@ pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
 
 /// The names of the fields that `skip_serializing_if` leaves out of `value`.
 #[cold]
-pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<VecSet<&'static str>> {
+pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSet<&'static str>> {
     Inspection::omitted_fields(&inspect(value))
 }
 
 /// The number of single values that a function of `serialize_with` or `with` has written, by the Rust name of serde's
 /// wrapper for those of one type. Collections do not count, since sorting one loses nothing.
 #[cold]
-pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> VecMap<&'static str, usize> {
+pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> BTreeMap<&'static str, usize> {
     let inspection = Inspection::default();
     hash(value, Some(&inspection)).map(|_| inspection.converted.take()).unwrap_or_default()
 }
@@ -65,10 +64,10 @@ struct Inspection {
     last_text: RefCell<String>,
     /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
     fields: Option<RefCell<Vec<(String, u64)>>>,
-    omitted: RefCell<VecSet<&'static str>>,
+    omitted: RefCell<BTreeSet<&'static str>>,
     /// True if the last value that has ended is a sequence, a map or `None`.
     is_after_collection: Cell<bool>,
-    converted: RefCell<VecMap<&'static str, usize>>,
+    converted: RefCell<BTreeMap<&'static str, usize>>,
 }
 
 impl Inspection {
@@ -80,7 +79,7 @@ impl Inspection {
         value(&self).then_some(self)
     }
 
-    fn omitted_fields(value: Inspect<'_>) -> Option<VecSet<&'static str>> {
+    fn omitted_fields(value: Inspect<'_>) -> Option<BTreeSet<&'static str>> {
         Some(Self::default().run(value)?.omitted.into_inner())
     }
 

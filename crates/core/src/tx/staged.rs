@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use super::small_map::SmallMap;
 use super::{AggregateState, IndexName, StagedBoundary, StagedPerson, StagedSend, push};
-use crate::sorted::{sort, sort_by};
 use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag};
 
 /// The result of a transaction.
@@ -107,7 +106,7 @@ impl Staged {
             |stream: &&StreamName| self.streams.get(stream).is_none_or(|it| it.base.is_none());
         let mut streams: Vec<_> = streams.filter(is_unconditional).cloned().collect();
         if streams.len() > 1 {
-            sort(&mut streams);
+            streams.sort();
             streams.dedup();
         }
         streams
@@ -184,7 +183,7 @@ impl Staged {
             }
         });
         if states.len() > 1 {
-            sort_by(states, |(one, _), (other, _)| one.cmp(other));
+            states.sort_by(|(one, _), (other, _)| one.cmp(other));
         }
     }
 

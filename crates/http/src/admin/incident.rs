@@ -2,7 +2,6 @@
 
 use axum::http::header;
 use axum::response::IntoResponse;
-use catga_core::sorted::sort_by_key;
 use catga_core::{FaultCode, Position, RecordedEvent};
 use catga_runtime::{Incident, IncidentRun, Node, StateError};
 
@@ -140,7 +139,7 @@ impl Selection {
                 events = events.resume(page.next);
             }
         }
-        sort_by_key(&mut found, |event| (event.meta.position.offset, event.meta.index));
+        found.sort_by_key(|event| (event.meta.position.offset, event.meta.index));
         Ok(found)
     }
 }

@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use catga_core::sorted::sort;
 use futures_util::FutureExt;
 use serde::Serialize;
 use tower::ServiceExt;
@@ -61,7 +60,7 @@ impl About {
         let paths = each(UNRESERVED).into_iter().map(|(operation, _)| operation.path);
         let paths = paths.chain([page::PATH]).filter(|path| path.starts_with("/cluster/"));
         let mut hidden_paths: Vec<_> = paths.filter(is_hidden).map(str::to_owned).collect();
-        sort(&mut hidden_paths);
+        hidden_paths.sort();
         hidden_paths.dedup();
         Arc::new(Self { title: title.to_owned(), options: options.clone(), hidden_paths })
     }

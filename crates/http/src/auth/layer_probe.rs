@@ -1,5 +1,6 @@
 //! Finds out whether the program's tower layers authenticate, which a layer does not declare.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -12,7 +13,6 @@ use axum::http::{Method, Request, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::any;
 use catga_core::CatchPanic;
-use catga_core::sorted::VecSet;
 use catga_host::{Host, timeout};
 use tower::ServiceExt;
 
@@ -43,7 +43,7 @@ impl LayerProbe {
     ) -> Self {
         let reached = handler(|_| (REACHED, [(CACHE_CONTROL, "no-store")]).into_response());
         // A layer may decide by the matched path.
-        let paths: VecSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
+        let paths: BTreeSet<_> = routes.iter().map(|(_, path)| path.as_str()).collect();
         let router = paths
             .into_iter()
             .fold(Router::new(), |all, path| all.route(path, any(reached.clone())));

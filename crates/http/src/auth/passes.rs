@@ -16,7 +16,6 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
-use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, Timestamp};
 use catga_runtime::{Node, PassRecord, PassRecords};
 use parking_lot::Mutex;
@@ -86,7 +85,7 @@ impl Passes {
         // A new secret, since the first one may still be recorded.
         let (secret, record) = self.generate(name, role, lifetime.min(LOCAL_LIFETIME_MAX))?;
         let (pass, mut local) = (Pass::new(&record, role, true), self.local.lock());
-        sort_by_key(&mut local, |other| std::cmp::Reverse(other.rank(record.incarnation)));
+        local.sort_by_key(|other| std::cmp::Reverse(other.rank(record.incarnation)));
         local.truncate(PassRecord::COUNT_MAX - 1);
         local.push(record);
         Ok((secret, pass))
@@ -153,7 +152,7 @@ impl Passes {
         let recorded = self.records.list().await?;
         let mut passes: Vec<_> = recorded.iter().flat_map(|it| self.valid(it, false)).collect();
         passes.extend(self.local.lock().iter().flat_map(|it| self.valid(it, true)));
-        sort_by_key(&mut passes, |pass| pass.expires_at);
+        passes.sort_by_key(|pass| pass.expires_at);
         Ok(passes)
     }
 

@@ -1,6 +1,7 @@
 //! Names the schemas of all routes. Equal ones share a name, and different ones never do.
 
-use catga_core::sorted::{VecMap, VecSet, sort_by_key};
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde_json::{Map, Value, json};
 
 use super::variants::name_variants;
@@ -91,7 +92,7 @@ impl Components {
             each_object(part, &mut |part| open_flattened(part, &definitions));
         }
         let mut named = built_in::read(self.built_in);
-        let mut names = VecMap::new();
+        let mut names = BTreeMap::new();
         for index in reachable(paths, &schemas) {
             let name = free_name(&definitions[index], |name| named.contains_key(name));
             named.insert(name.clone(), schemas[index].take());
@@ -119,7 +120,7 @@ impl Components {
     fn representatives(&self) -> Vec<usize> {
         let all = &self.definitions;
         let mut order: Vec<_> = (0..all.len()).collect();
-        sort_by_key(&mut order, |&at| {
+        order.sort_by_key(|&at| {
             (all[at].derived.is_none(), all[at].rust.is_none(), self.usages[at])
         });
         let (mut chosen, mut distinct) = (vec![0; all.len()], Vec::new());
@@ -223,8 +224,8 @@ fn opened(schema: &Value, definitions: &[Definition], depth: usize) -> Option<Va
 }
 
 /// The definitions that `paths` needs, directly or not.
-fn reachable(paths: &Value, schemas: &[Value]) -> VecSet<usize> {
-    let (mut reached, mut next) = (VecSet::new(), targets(paths));
+fn reachable(paths: &Value, schemas: &[Value]) -> BTreeSet<usize> {
+    let (mut reached, mut next) = (BTreeSet::new(), targets(paths));
     while let Some(index) = next.pop() {
         if reached.insert(index) {
             next.extend(targets(&schemas[index]));

@@ -1,6 +1,5 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::sorted::VecMap;
 use serde_json::Value;
 
 use crate::request::spelling::is_alike;
@@ -13,7 +12,7 @@ const DEPTH: usize = 8;
 /// The fields of a message by its schema, those of flattened structs included.
 #[derive(Default)]
 pub(crate) struct Fields {
-    pub(crate) by_name: VecMap<String, Field>,
+    pub(crate) by_name: BTreeMap<String, Field>,
     /// The required fields, in order.
     pub(crate) required: Vec<String>,
     /// True if the message is always an object.

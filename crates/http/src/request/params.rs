@@ -5,8 +5,8 @@ mod fuzz;
 pub(crate) mod param_value;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use catga_core::sorted::VecSet;
 use catga_host::without_mark;
 use serde_json::Value;
 
@@ -129,8 +129,8 @@ impl<'a> Params<'a> {
     /// serde has skipped, since the schema lacks aliases.
     pub(crate) fn reject_not_utf8(&self, ignored: &[Invalid], invalid: &mut Vec<Invalid>) {
         let Some(query) = self.doubtful else { return };
-        let ignored: VecSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
-        for name in not_utf8(query).collect::<VecSet<_>>() {
+        let ignored: BTreeSet<_> = ignored.iter().filter_map(|it| it.field.as_deref()).collect();
+        for name in not_utf8(query).collect::<BTreeSet<_>>() {
             let name = self.fields.list_name(&name).unwrap_or(&name);
             if self.fields.takes(name) || !(self.has_flattened() || ignored.contains(name)) {
                 invalid.push(Invalid::not_utf8(name));

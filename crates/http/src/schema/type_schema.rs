@@ -17,7 +17,6 @@ use std::any::type_name;
 use std::collections::BTreeSet;
 use std::thread;
 
-use catga_core::sorted::VecSet;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -109,7 +108,7 @@ impl TypeSchema {
 
     /// The names of the fields at any depth, also of hidden ones, apart from the root's own fields `filled`.
     pub(crate) fn field_names(&self, filled: &[&str]) -> BTreeSet<String> {
-        let (mut names, mut seen) = (self.probe.field_names(filled), VecSet::new());
+        let (mut names, mut seen) = (self.probe.field_names(filled), BTreeSet::new());
         let mut schemas = vec![self.without(filled)];
         while let Some(mut schema) = schemas.pop() {
             visit(&mut schema, &mut |part| {

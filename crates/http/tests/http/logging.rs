@@ -111,7 +111,7 @@ async fn only_failures_are_logged_at_level_warn() {
 
 #[tokio::test]
 async fn a_failed_backup_is_logged_with_the_reason() {
-    let lines = Lines(Level::WARN, "catga_runtime::upkeep::backup", Arc::default());
+    let lines = Lines(Level::WARN, "catga_runtime::maintenance::backups", Arc::default());
     let _guard = lines.capture();
     let refused = start().await.node.backup("/backups/shop").await;
     let error = refused.expect_err("it keeps nothing");

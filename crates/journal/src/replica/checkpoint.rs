@@ -13,7 +13,6 @@ use super::disk::ReplicaDisk;
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;
 use super::{faults, summarizer};
-use crate::gather::Gather;
 use crate::observed;
 use crate::storage::archive::Form;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
@@ -151,7 +150,7 @@ async fn try_write(shared: &ReplicaShared, job: &CheckpointJob) -> Result<Option
     let count = layers.len();
     let replaced = shared.write().map(|mut state| {
         let state = &mut *state;
-        let former = state.frozen.drain(..count.min(state.frozen.len())).gather();
+        let former = state.frozen.drain(..count.min(state.frozen.len())).collect::<Vec<_>>();
         let heads = state.engine.state_mut().replace_frozen(count, new.index.clone());
         (former, heads, state.durable.replace(new))
     })?;
@@ -177,7 +176,8 @@ async fn write_layers(
         history.records(below)
     });
     let archive = durable.archive.append(records, Form::of_engine(job.engine.version())).await?;
-    let changes = Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).gather());
+    let changes =
+        Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).collect::<Vec<_>>());
     let time_ms = job.engine.time_ms();
     let is_expired = |key: &[u8], value: &[u8]| is_expired_key(key, value, time_ms);
     let index = durable.index.with_changes_expiring(changes, &is_expired).await?;
@@ -206,6 +206,9 @@ impl ReplicaState {
     fn layers(&self, offset: Offset) -> (Vec<FrozenLayer>, Option<DurableState>) {
         let layers = self.frozen.iter().zip(self.engine.state().frozen());
         let due = layers.take_while(|(history, _)| history.offset() <= offset);
-        (due.map(|(one, other)| (one.clone(), other.clone())).gather(), self.durable.clone())
+        (
+            due.map(|(one, other)| (one.clone(), other.clone())).collect::<Vec<_>>(),
+            self.durable.clone(),
+        )
     }
 }

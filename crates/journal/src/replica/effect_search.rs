@@ -5,7 +5,6 @@ use catga_engine::{Metadata, RecordedAnswer};
 
 use super::reads::{self, without_forgotten};
 use super::shared::ReplicaShared;
-use crate::gather::Gather;
 use crate::storage::checkpoint::{DurableState, decode, storage_fault};
 use crate::storage::history::History;
 use crate::storage::record::Record;
@@ -118,7 +117,7 @@ fn outline(
         has_forgotten: false,
     };
     let position = Position { incarnation: shared.incarnation, partition: 0, offset };
-    let page = Page { events: record.events(position).gather(), upto: offset };
+    let page = Page { events: record.events(position).collect::<Vec<_>>(), upto: offset };
     outline.events = without_forgotten(shared, page)?.events;
     outline.has_forgotten = outline.events.len() < recorded;
     for write in writes {

@@ -12,7 +12,6 @@ use tokio::sync::oneshot;
 
 use crate::Counted;
 use crate::failpoints::Failpoint;
-use crate::gather::Gather;
 
 /// Calls that wait until the effect of a command counts here, whichever node proposed it.
 ///
@@ -114,7 +113,8 @@ impl EffectWaiters {
         offset_of: impl Fn(&EffectWaiter) -> Option<Offset>,
     ) -> Vec<(EffectWaiter, Offset)> {
         let mut table = self.table.lock();
-        let (mut tickets, mut taken) = (table.by_ticket.keys().copied().gather(), Vec::new());
+        let (mut tickets, mut taken) =
+            (table.by_ticket.keys().copied().collect::<Vec<_>>(), Vec::new());
         tickets.sort_unstable();
         for ticket in tickets {
             if let Some(offset) = offset_of(&table.by_ticket[&ticket])

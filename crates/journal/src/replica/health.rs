@@ -2,7 +2,6 @@
 
 use super::shared::ReplicaShared;
 use super::{history_scrub, index_repair};
-use crate::gather::Gather;
 
 /// All reasons in one text. Those that may last must neither hide another one nor be hidden.
 pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option<String> {
@@ -19,7 +18,7 @@ pub(super) fn degraded(shared: &ReplicaShared, of_log: Option<String>) -> Option
         of_compressor(shared),
         removals,
     ];
-    let reasons = reasons.iter().filter_map(Option::as_deref).gather();
+    let reasons = reasons.iter().filter_map(Option::as_deref).collect::<Vec<_>>();
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 

@@ -3,10 +3,10 @@
 //! A failed read only reports a segment: the disk may have failed once, or a compaction may have removed the file. The
 //! replica is degraded once the scrub cannot read the current file either.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, payload_hash};
 use parking_lot::Mutex;
 
@@ -25,7 +25,7 @@ pub(super) struct HistoryScrub {
     /// Replaces the interval in the options.
     pub(super) interval: Mutex<Option<Duration>>,
     /// The segments that may be intact and cannot be read, by first offset: the failures in a row, and the last error.
-    unread: Mutex<VecMap<u64, (u32, String)>>,
+    unread: Mutex<BTreeMap<u64, (u32, String)>>,
 }
 
 /// Why the history degrades the replica, if it does.

@@ -18,7 +18,6 @@ use super::{
     Replica, backup, commands, compaction_plan, effect_search, faults, forgotten, health, reads,
     stream_pages,
 };
-use crate::gather::Gather;
 use crate::{
     Backup, BackupError, Backups, CheckpointStatus, Compaction, Counted, EffectOutline,
     EffectSearch, EngineVersions, EventScan, FillLevel, Filter, Guarantees, Journal, Leadership,
@@ -317,7 +316,7 @@ impl<L: Log> Journal for Replica<L> {
     /// Empty for a replica that stopped while it applied an entry.
     fn nodes(&self) -> Vec<Arc<str>> {
         let Ok(state) = self.shared.state() else { return Vec::new() };
-        state.engine.nodes().cloned().gather()
+        state.engine.nodes().cloned().collect::<Vec<_>>()
     }
 
     fn checkpoint(&self) -> CheckpointStatus {

@@ -3,8 +3,9 @@
 //! A record keeps its caller for as long as it keeps its answer. All builds remove the two together, and all nodes
 //! must get the same records from a plan. So the leader plans once more when those answers have become old.
 
+use std::collections::BTreeMap;
+
 use catga_core::Timestamp;
-use catga_core::sorted::VecMap;
 use catga_engine::Metadata;
 use parking_lot::Mutex;
 
@@ -45,7 +46,7 @@ impl CallerTimes {
 
 /// [`CallerTimes::due_ms`] of the segments whose requests lack it, so that each is read once and not in each pass.
 #[derive(Debug, Default)]
-pub(super) struct LeftoverCallers(Mutex<VecMap<u64, (u64, u64)>>);
+pub(super) struct LeftoverCallers(Mutex<BTreeMap<u64, (u64, u64)>>);
 
 impl LeftoverCallers {
     pub(super) fn get(&self, sealed: &SealedSegment) -> Option<u64> {

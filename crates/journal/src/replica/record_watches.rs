@@ -1,6 +1,6 @@
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use catga_core::sorted::VecMap;
 use catga_engine::{FixedMap, RecordWrite};
 use parking_lot::Mutex;
 
@@ -64,7 +64,7 @@ impl RecordWatches {
     pub(super) fn notify_all(&self) {
         let all = self.0.lock();
         // Sorted, so that the tasks wake in the same order on each machine.
-        for (key, watches) in all.by_key.iter().collect::<VecMap<_, _>>() {
+        for (key, watches) in all.by_key.iter().collect::<BTreeMap<_, _>>() {
             watches.iter().filter_map(Weak::upgrade).for_each(|watch| watch.written(key));
         }
     }

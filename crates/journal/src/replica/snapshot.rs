@@ -8,7 +8,6 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use catga_core::{Fault, FaultCode, NewEvent, Offset, StreamName, payload_hash};
 use catga_engine::{Engine, Entry, FixedMap, Limits};
 
-use crate::gather::Gather;
 use crate::storage::heads::Heads;
 use crate::storage::history::History;
 
@@ -28,7 +27,8 @@ pub(super) fn write(engine: &Engine<Heads>, history: &History) -> Bytes {
     let last = history.offset().0;
     for first in (history.base().0 + 1..=last).step_by(CHUNK_EFFECTS) {
         let offsets = (first..=last).take(CHUNK_EFFECTS);
-        let effects = offsets.filter_map(|offset| history.effect(Offset(offset))).gather();
+        let effects =
+            offsets.filter_map(|offset| history.effect(Offset(offset))).collect::<Vec<_>>();
         put(&mut data, &Entry { engine: engine.version(), effects, ..Entry::default() }.encode());
     }
     let hash = payload_hash(&data);
@@ -59,7 +59,7 @@ pub(super) fn read(
                 *length += 1;
                 *length
             };
-            let versions = effect.events.iter().map(version).gather();
+            let versions = effect.events.iter().map(version).collect::<Vec<_>>();
             history.push(effect, &versions, None);
         }
     }

@@ -1,7 +1,7 @@
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use catga_core::{Offset, StreamName, sorted};
+use catga_core::{Offset, StreamName};
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
@@ -49,7 +49,7 @@ impl StreamLandmarks {
         }
         let known = self.0.get(stream);
         let mut all = [known.as_deref().unwrap_or_default(), found].concat();
-        sorted::sort(&mut all);
+        all.sort();
         all.dedup();
         self.0.insert(stream.clone(), all.into());
     }

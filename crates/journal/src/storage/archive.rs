@@ -42,7 +42,6 @@ use catga_host::Files;
 use self::records::RecordIter;
 use self::segment_dir::SegmentDir;
 use self::tail::TailSegment;
-use crate::gather::Gather;
 use crate::storage::segment::{FrameKind, SegmentError};
 
 pub(crate) use self::backward_reader::BackwardReader;
@@ -114,7 +113,7 @@ impl Archive {
             Err(error) if dir.report_if_corrupt(sealed.first, &error) => Ok(*sealed),
             checked => checked,
         });
-        let sealed = sealed.try_gather()?;
+        let sealed = sealed.collect::<Result<Vec<_>, _>>()?;
         let tail = match TailSegment::open(&dir, &manifest.tail) {
             Err(error) if dir.report_if_corrupt(manifest.tail.first, &error) => {
                 TailSegment::corrupt(&manifest.tail)

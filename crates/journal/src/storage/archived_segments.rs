@@ -5,11 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted;
 use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
 
-use crate::gather::Gather;
 use crate::storage::archive::{SealedSegment, read_segment};
 use crate::storage::checkpoint::{dumped, storage_fault};
 use crate::storage::objects::window_file;
@@ -98,8 +96,8 @@ impl ArchivedSegments {
         for names in names.chunk_by(|one, other| one.incarnation == other.incarnation) {
             // A merged segment overlaps its sources, so the best file may change wherever one begins or ends.
             let bounds = names.iter().flat_map(|name| [name.first - 1, name.last]);
-            let mut bounds: Vec<u64> = bounds.gather();
-            sorted::sort(&mut bounds);
+            let mut bounds: Vec<u64> = bounds.collect::<Vec<_>>();
+            bounds.sort();
             bounds.dedup();
             for range in bounds.windows(2).map(|pair| pair[0] + 1..=pair[1]) {
                 let fullest = self.fullest(names, *range.start()).map_err(storage_fault)?;
@@ -123,7 +121,8 @@ impl ArchivedSegments {
         names: &[ArchivedName],
         offset: u64,
     ) -> Result<Option<ArchivedName>, SegmentError> {
-        let mut names: Vec<_> = names.iter().copied().filter(|name| name.has(offset)).gather();
+        let mut names: Vec<_> =
+            names.iter().copied().filter(|name| name.has(offset)).collect::<Vec<_>>();
         let narrowest = names.iter().map(|name| name.last - name.first).min();
         names.retain(|name| Some(name.last - name.first) == narrowest);
         let mut fullest = (0, names.first().copied());
@@ -155,7 +154,7 @@ impl ArchivedSegments {
             FileReport::new(path, read.map(|_| format!("{records}, offsets {first} to {last}")))
         };
         match self.names() {
-            Ok(names) => names.into_iter().map(report).gather(),
+            Ok(names) => names.into_iter().map(report).collect::<Vec<_>>(),
             Err(error) => vec![FileReport::new(self.dir.clone(), Err(error))],
         }
     }
@@ -304,6 +303,6 @@ impl ArchivedSegments {
             Some(objects) => objects.list("").at(&self.dir)?,
             None => self.files.list(&self.dir).at(&self.dir)?,
         };
-        Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).gather())
+        Ok(names.iter().filter_map(|name| ArchivedName::parse(name)).collect::<Vec<_>>())
     }
 }

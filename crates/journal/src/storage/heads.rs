@@ -18,7 +18,6 @@ use catga_engine::{
 
 use self::format::tag_last;
 use self::key_expiry::KeyExpiry;
-use crate::gather::Gather;
 use crate::storage::index::Index;
 use crate::storage::segment::SegmentError;
 
@@ -180,7 +179,7 @@ impl Heads {
     pub(crate) fn replace_frozen(&mut self, count: usize, index: Index) -> Vec<Arc<Memtable>> {
         let Some(older) = &mut self.older else { return Vec::new() };
         older.index = index;
-        older.frozen.drain(..count.min(older.frozen.len())).gather()
+        older.frozen.drain(..count.min(older.frozen.len())).collect::<Vec<_>>()
     }
 }
 

@@ -24,7 +24,6 @@ use self::interner::{Interner, NameNumber};
 use self::key_texts::{KeyTextRange, KeyTexts};
 use self::last_events::LastEvents;
 use crate::RecordedOutcome;
-use crate::gather::Gather;
 use crate::storage::record::{Record, RecordEncoder, StreamLink, add_metadata};
 use crate::storage::wide_effect::ByStream;
 
@@ -234,7 +233,7 @@ impl History {
     pub(crate) fn unlinked_record(&self, offset: Offset) -> Option<Record> {
         let key = self.key(self.stored(offset)?).map(|it| self.key_texts.get(it.text, None));
         let link = |it| StreamLink { version: self.event(it).version, previous: Offset::ZERO };
-        let links = self.events_at(offset).map(link).gather();
+        let links = self.events_at(offset).map(link).collect::<Vec<_>>();
         Some(Record::new(Effect { key, ..self.effect(offset)? }, links))
     }
 

@@ -43,7 +43,6 @@ use tokio::sync::Notify;
 
 use self::table::Table;
 use self::table_dir::TableDir;
-use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 pub(crate) use self::changes::Changes;
@@ -157,7 +156,7 @@ impl Index {
 
     fn with_tables(self, tables: &[TableName]) -> Result<Self, SegmentError> {
         let open = |name: &TableName| Table::open(&self.dir, *name).map(Arc::new);
-        let tables = tables.iter().map(open).try_gather()?;
+        let tables = tables.iter().map(open).collect::<Result<Vec<_>, _>>()?;
         Ok(Self { dir: self.dir, tables: Arc::new(tables) })
     }
 
@@ -196,12 +195,12 @@ impl Index {
 
     /// The names of its tables, newest first.
     pub(crate) fn tables(&self) -> Vec<TableName> {
-        self.tables.iter().map(|table| table.name).gather()
+        self.tables.iter().map(|table| table.name).collect::<Vec<_>>()
     }
 
     /// Identifies its tables, newest first.
     pub(crate) fn fingerprints(&self) -> Vec<TableFingerprint> {
-        self.tables.iter().map(|table| table.fingerprint()).gather()
+        self.tables.iter().map(|table| table.fingerprint()).collect::<Vec<_>>()
     }
 
     /// An unused name for a table from another node.

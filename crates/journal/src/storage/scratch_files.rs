@@ -10,7 +10,6 @@ use catga_host::{BoxFuture, File, Files, Lock, Open};
 use parking_lot::Mutex;
 
 use super::segment::list_if_found;
-use crate::gather::Gather;
 
 /// A copy-on-write view of other files. The first write to a file copies all of it into memory.
 ///
@@ -93,7 +92,7 @@ impl Files for ScratchFiles {
                 names.remove(&name);
             }
         }
-        Ok(names.into_iter().gather())
+        Ok(names.into_iter().collect::<Vec<_>>())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -24,11 +24,11 @@ mod summary;
 mod terms;
 mod words;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::Offset;
-use catga_core::sorted::VecSet;
 use catga_host::Files;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -71,7 +71,7 @@ pub(crate) struct Summaries<B> {
     dir: PathBuf,
     incarnation: u64,
     /// The span of each file. Listed at the first use, so that a start does not wait for it.
-    ranges: OnceLock<Mutex<VecSet<Span>>>,
+    ranges: OnceLock<Mutex<BTreeSet<Span>>>,
     /// The summary that was read last: a reader queries it again after each page.
     recent: Mutex<Option<Arc<Summary<B>>>>,
 }
@@ -172,9 +172,8 @@ impl<B: Block> Summaries<B> {
         let recent = || self.recent.lock();
         let known = recent().clone().filter(|it| (it.first()..=it.last()).contains(&offset));
         known.or_else(|| {
-            let ranges = self.ranges();
-            let span = *ranges[..ranges.partition_point(|span| span.first <= offset)].last()?;
-            drop(ranges);
+            let bound = Span { first: offset, last: u64::MAX, stamp: Some(u64::MAX) };
+            let span = *self.ranges().range(..=bound).next_back()?;
             let summary = Arc::new(self.read((offset <= span.last).then_some(span)?)?);
             *recent() = Some(Arc::clone(&summary));
             Some(summary)
@@ -206,7 +205,7 @@ impl<B: Block> Summaries<B> {
         self.dir.join(format!("{first:016x}-{last:016x}{stamp}{}", B::EXTENSION))
     }
 
-    fn ranges(&self) -> MutexGuard<'_, VecSet<Span>> {
+    fn ranges(&self) -> MutexGuard<'_, BTreeSet<Span>> {
         let ranges = self.ranges.get_or_init(|| {
             // Summaries that are not listed are built again.
             let names = self.files.list(&self.dir).unwrap_or_default();

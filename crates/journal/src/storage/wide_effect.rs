@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use catga_core::sorted;
 use catga_core::{Offset, StreamName};
 
 use super::partition::partition_point;
@@ -18,7 +17,7 @@ pub(crate) struct ByStream(Vec<u32>);
 impl ByStream {
     pub(crate) fn new<'n>(count: usize, name: impl Fn(usize) -> &'n StreamName) -> Self {
         let mut places: Vec<_> = (0..count as u32).collect();
-        sorted::sort_by_key(&mut places, |place| name(*place as usize));
+        places.sort_by_key(|place| name(*place as usize));
         Self(places)
     }
 

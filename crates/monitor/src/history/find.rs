@@ -13,7 +13,8 @@
 //!   journal on disk. After an upgrade, such searches are slow until the node has read its history once, in the
 //!   background.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::{EffectSearch, Filter, Search};
@@ -117,7 +118,9 @@ pub fn find_id_from<'a>(
         let bare = SearchText::bare(id);
         let is_start = from.is_empty() || from == AFTER_KEY;
         if is_start {
-            let keys = VecSet::from_iter(SearchText::spellings(id));
+            let mut keys = SearchText::spellings(id);
+            keys.sort();
+            keys.dedup();
             found.add_sagas(node.sagas().with_keys(&keys, ITEMS_MAX).await?);
         }
         let is_short = from.is_empty() && !found.sagas.is_empty();
@@ -214,7 +217,7 @@ impl FoundIds {
             }
         }
         let journal = Trails(node).journal();
-        for name in &VecSet::from_iter(names) {
+        for name in &BTreeSet::from_iter(names) {
             if let Some(send) = name.as_str().strip_prefix(SENDS) {
                 self.sends.extend(journal.record(name).await?.map(|_| send.to_owned()));
             }

@@ -5,9 +5,8 @@
 
 mod sagas;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
 use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
 
@@ -35,23 +34,23 @@ pub(super) struct Placement<'n> {
     /// The causes that this page has begun or changed, some of them repeatedly.
     changed: Vec<Index>,
     /// The cause to which each effect belongs, and its events.
-    effects: VecMap<MessageId, (Index, Vec<Index>)>,
+    effects: BTreeMap<MessageId, (Index, Vec<Index>)>,
     /// The offset of each event, and its deliveries that have an effect.
-    events: VecMap<Index, (Offset, Vec<String>)>,
+    events: BTreeMap<Index, (Offset, Vec<String>)>,
     /// The sends that have not run, by their names, with the offsets of their transactions.
     sends: HashMap<String, (Index, Offset)>,
-    sagas: VecMap<StreamName, Run>,
+    sagas: BTreeMap<StreamName, Run>,
     /// The step that begins each child, by its command and its key.
-    children: VecMap<(String, String), Index>,
+    children: BTreeMap<(String, String), Index>,
     tree: CauseTree,
 }
 
 /// The current run of a saga.
 struct Run {
     saga: Index,
-    plans: VecMap<u32, PlannedStep>,
+    plans: BTreeMap<u32, PlannedStep>,
     /// The steps and their compensations.
-    steps: VecMap<(u32, bool), Index>,
+    steps: BTreeMap<(u32, bool), Index>,
 }
 
 impl<'n> Placement<'n> {
@@ -63,11 +62,11 @@ impl<'n> Placement<'n> {
             offset: Offset::ZERO,
             causes: Vec::new(),
             changed: Vec::new(),
-            effects: VecMap::new(),
-            events: VecMap::new(),
+            effects: BTreeMap::new(),
+            events: BTreeMap::new(),
             sends: HashMap::new(),
-            sagas: VecMap::new(),
-            children: VecMap::new(),
+            sagas: BTreeMap::new(),
+            children: BTreeMap::new(),
             tree: CauseTree::default(),
         })
     }
@@ -99,7 +98,7 @@ impl<'n> Placement<'n> {
             }
         }
         // A parent plans the step before its child is placed.
-        sort_by_key(&mut of_sagas, |(_, decoded)| decoded.parent.is_some());
+        of_sagas.sort_by_key(|(_, decoded)| decoded.parent.is_some());
         let cause = effect.metadata.causation.and_then(|id| self.effects.get(&id)).cloned();
         let (parent, causing_events) = cause.unzip();
         let (is_root, known_sagas) = (self.causes.is_empty(), self.sagas.len());
@@ -215,7 +214,7 @@ impl<'n> Placement<'n> {
     /// Adds what has no effect: deliveries without a transaction, and the state of sends and sagas that wait.
     pub(super) async fn finish(mut self, is_complete: bool) -> Result<CauseTree, Fault> {
         let trails = Trails(self.node);
-        for (name, (send, sent_at)) in VecMap::from_iter(std::mem::take(&mut self.sends)) {
+        for (name, (send, sent_at)) in BTreeMap::from_iter(std::mem::take(&mut self.sends)) {
             match trails.send(&name, sent_at).await? {
                 Some(state) => show(trails, &mut self.causes[send], state),
                 None if is_complete => self.causes[send].state = CauseState::Dropped,
@@ -236,7 +235,7 @@ impl<'n> Placement<'n> {
                 self.changed.push(blocked);
             }
         }
-        for index in VecSet::from_iter(self.changed) {
+        for index in BTreeSet::from_iter(self.changed) {
             let cause = &self.causes[index];
             self.tree.causes.push(cause.clone());
             let (Some((offset, recorded)), Some(event), Some(name)) =

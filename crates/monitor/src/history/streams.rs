@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Filter;
 use catga_runtime::{Inventory, Node, Trails};
@@ -69,7 +68,7 @@ pub async fn recent_streams(
     let declared = Inventory::of(node).events.values().filter_map(|event| event.category);
     let mut categories = BTreeSet::new();
     categories.extend(declared.map(str::to_owned));
-    let (mut items, mut seen) = (Vec::new(), VecSet::new());
+    let (mut items, mut seen) = (Vec::new(), BTreeSet::new());
     let mut before = node.position().offset.next();
     while before > Offset(1) && items.len() < STREAMS_MAX && !budget.is_spent() {
         let page = Trails(node).journal().page_before(before, &Filter::All, PAGE).await?;

@@ -1,10 +1,9 @@
 //! Finds the effects of a tree: back to its root, and from there forward once.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Fault, Offset, Position, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
@@ -91,7 +90,7 @@ impl CauseTrees {
         let end = trails.journal().applied().get();
         let mut search = EffectSearch::between(known.upto, end);
         // The effects that need no search, and up to where each saga's are among them.
-        let (mut due, mut sagas) = (BinaryHeap::new(), VecMap::new());
+        let (mut due, mut sagas) = (BinaryHeap::new(), BTreeMap::new());
         known.effects.iter().for_each(|offset| due.push(Reverse(*offset)));
         let mut effects = Vec::new();
         let has_more = loop {
@@ -178,7 +177,7 @@ async fn root_of(
     for _ in 0..DEPTH_MAX {
         let offset = trail.effect.offset;
         let mut began = offset;
-        for saga in sagas_of(&trail).collect::<VecSet<_>>() {
+        for saga in sagas_of(&trail).collect::<BTreeSet<_>>() {
             let first = trails.journal().stream_page(saga, Offset::ZERO, 1).await?.events;
             began = first.first().map_or(began, |it| began.min(it.meta.position.offset));
         }

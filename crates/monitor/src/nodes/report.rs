@@ -1,8 +1,8 @@
 //! What a member says about itself. Viewers get all of it, so it must never contain data or an error text.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use catga_core::sorted::{VecMap, sort_by, sort_by_key};
 use catga_runtime::{ClusterStatus, Node, SubscriberState};
 use serde::{Deserialize, Serialize};
 
@@ -193,9 +193,9 @@ impl NodeReport {
     }
 
     /// Returns the kinds of the bridges and tables by their names.
-    fn read_metrics(&mut self, text: &str) -> VecMap<String, String> {
-        let (mut kinds, mut sagas) = (VecMap::new(), Vec::new());
-        let mut backlogs = VecMap::<String, SendBacklog>::new();
+    fn read_metrics(&mut self, text: &str) -> BTreeMap<String, String> {
+        let (mut kinds, mut sagas) = (BTreeMap::new(), Vec::new());
+        let mut backlogs = BTreeMap::<String, SendBacklog>::new();
         for sample in samples(text) {
             let (label, value) = (|name| sample.label(name).into_owned(), sample.value as u64);
             let system =
@@ -232,9 +232,9 @@ impl NodeReport {
                 _ => {}
             }
         }
-        sort_by(&mut self.systems, |a, b| a.name.cmp(&b.name));
+        self.systems.sort_by(|a, b| a.name.cmp(&b.name));
         let rank = |it: &SagaCount| SAGA_STATES.iter().position(|state| *state == it.state);
-        sort_by(&mut sagas, |a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
+        sagas.sort_by(|a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
         if let Some(jobs) = &mut self.jobs {
             jobs.sagas = sagas;
             for (command, backlog) in backlogs {
@@ -242,13 +242,13 @@ impl NodeReport {
                     jobs.backlogs.push(SendBacklog { command, ..backlog });
                 }
             }
-            sort_by_key(&mut jobs.backlogs, |backlog| Reverse(backlog.age_s));
+            jobs.backlogs.sort_by_key(|backlog| Reverse(backlog.age_s));
         }
         kinds
     }
 }
 
-fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
+fn readers(node: &Node, kinds: &BTreeMap<String, String>) -> Vec<Reader> {
     let reader = |name: &str, kind: &str, behind, is_stopped| Reader {
         name: name.to_owned(),
         kind: kinds.get(name).map_or(kind, String::as_str).to_owned(),
@@ -273,6 +273,6 @@ fn readers(node: &Node, kinds: &VecMap<String, String>) -> Vec<Reader> {
     for it in &node.projections() {
         all.push(reader(it.name, "projection", it.behind, it.quarantined.is_some()));
     }
-    sort_by_key(&mut all, |it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
+    all.sort_by_key(|it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
     all
 }

@@ -1,8 +1,8 @@
 //! Turns the numbers of the last minutes into advice. Each rule quotes the numbers that it has found.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::sorted::{VecMap, sort};
 use catga_runtime::Inventory;
 use futures_util::future::join4;
 use serde::Serialize;
@@ -88,7 +88,7 @@ impl Evidence {
         let readers = Inventory::of(monitor.node()).events.values().flat_map(|it| &it.readers);
         let views = readers.filter(|(kind, _)| matches!(*kind, "projection" | "table"));
         let mut views: Vec<_> = views.map(|(_, name)| *name).collect();
-        sort(&mut views);
+        views.sort();
         views.dedup();
         Self { at: monitor.node().host().now(), minute, minutes, hot_streams, profile, views }
     }
@@ -128,7 +128,7 @@ impl Evidence {
     }
 
     fn slow_disks(&self) -> Vec<Advice> {
-        let mut found = VecMap::new();
+        let mut found = BTreeMap::new();
         for (part, ms, least) in SLOW_SYNCS {
             let lines = self.minute.of(Metric::SlowSyncs);
             for line in lines.filter(|it| it.part.as_deref() == Some(part) && it.total() >= least) {
@@ -221,7 +221,7 @@ impl Evidence {
     fn blocking_code(&self) -> Vec<Advice> {
         let profile = self.profile.profile.as_ref().filter(|it| it.age_ms < PROFILE_AGE_MS_MAX);
         let Some(profile) = profile else { return Vec::new() };
-        let (mut found, mut calls) = (VecMap::<_, (u64, u64, f64)>::new(), 0.0);
+        let (mut found, mut calls) = (BTreeMap::<_, (u64, u64, f64)>::new(), 0.0);
         // A table folds on a thread of its own.
         for frame in profile.frames.iter().filter(|it| it.kind != "table") {
             let (long, polls, longest) = found.entry((&frame.kind, &frame.name)).or_default();

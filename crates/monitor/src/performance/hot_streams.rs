@@ -1,6 +1,7 @@
 //! The streams and tags on which the commands of all nodes conflict and wait.
 
-use catga_core::sorted::{VecMap, sort_by};
+use std::collections::BTreeMap;
+
 use catga_host::BoxFuture;
 use catga_runtime::{Contended, Performance, Question};
 use serde::{Deserialize, Serialize};
@@ -97,7 +98,7 @@ impl HotStreams {
             let (nodes, missing): (Vec<OfNode>, _) =
                 answered(monitor.ask_all(HOT_STREAMS, &()).await);
             let mut totals = Totals { seconds: 0.0, waited_ms: 0.0, missing };
-            let mut merged = VecMap::<_, Heat>::new();
+            let mut merged = BTreeMap::<_, Heat>::new();
             for node in nodes {
                 totals.seconds = totals.seconds.max(node.seconds);
                 totals.waited_ms += node.waited_ms;
@@ -116,7 +117,7 @@ impl HotStreams {
             let mut items: Vec<_> = items.collect();
             // As on each node, a conflict weighs as much as a millisecond.
             let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;
-            sort_by(&mut items, |one, other| weight(other).total_cmp(&weight(one)));
+            items.sort_by(|one, other| weight(other).total_cmp(&weight(one)));
             items.truncate(LISTED_MAX);
             Self { items, totals }
         })

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use catga_core::sorted::{sort_by, sort_by_key};
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::{Performance, Question};
@@ -83,7 +82,7 @@ pub(super) fn answer(monitor: &Monitor) {
     monitor.answer(PROFILE, |monitor: Monitor, (): ()| async move {
         let mut own = Performance::of(monitor.node()).profile()?;
         let node = monitor.node().name().to_string();
-        sort_by_key(&mut own.frames, |(_, _, times)| std::cmp::Reverse(times.busy));
+        own.frames.sort_by_key(|(_, _, times)| std::cmp::Reverse(times.busy));
         let frames = own.frames.iter().take(FRAMES_MAX).map(|(kind, name, times)| Frame {
             node: node.clone(),
             kind: (*kind).to_owned(),
@@ -144,7 +143,7 @@ impl LastProfile {
                 }
             }
             if let Some(profile) = &mut profile {
-                sort_by(&mut profile.frames, |one, other| other.busy_ms.total_cmp(&one.busy_ms));
+                profile.frames.sort_by(|one, other| other.busy_ms.total_cmp(&one.busy_ms));
             }
             Self { profile, missing }
         })

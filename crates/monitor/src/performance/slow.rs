@@ -1,6 +1,5 @@
 //! The last slow and the last failed commands of all nodes.
 
-use catga_core::sorted::sort_by_key;
 use catga_runtime::{Node, NotedCommand, NotedCommands, Performance, Question};
 use serde::{Deserialize, Serialize};
 
@@ -158,7 +157,7 @@ impl SlowCommands {
 }
 
 fn newest_first(list: &mut [Command]) {
-    sort_by_key(list, |command| std::cmp::Reverse(command.summary.at_ms));
+    list.sort_by_key(|command| std::cmp::Reverse(command.summary.at_ms));
 }
 
 impl Command {

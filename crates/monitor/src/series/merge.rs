@@ -1,9 +1,9 @@
 //! The answer of one node to a query, and the answers of all members as one.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use catga_core::NodeName;
-use catga_core::sorted::VecMap;
 use catga_runtime::Unanswered;
 use serde::{Deserialize, Serialize};
 
@@ -114,7 +114,7 @@ impl ClusterSeries {
                 *all = combine(*all, value.unwrap_or(f32::NAN));
             }
         };
-        let (mut seconds, mut series) = (gaps(), VecMap::<Key, Vec<f32>>::new());
+        let (mut seconds, mut series) = (gaps(), BTreeMap::<Key, Vec<f32>>::new());
         let (answers, missing) = answered(answers);
         let (mut changes, mut truncated) = (Vec::new(), false);
         for answer in answers {

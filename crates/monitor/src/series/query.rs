@@ -1,4 +1,5 @@
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
@@ -102,7 +103,7 @@ impl SeriesQuery {
     }
 
     /// The series of the result to which the series `key` is added.
-    pub(super) fn groups_of(&self, key: &Key) -> VecSet<Key> {
+    pub(super) fn groups_of(&self, key: &Key) -> BTreeSet<Key> {
         let is_wanted = self.subject.is_none() || self.subject == key.subject;
         let selected = self.selected.iter().take(Self::SELECTED_MAX);
         let group = |&(metric, split): &(Metric, Split)| Key {

@@ -1,6 +1,6 @@
 //! The values of all series at one moment.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
 
 use super::metric::{Key, Metric};
 use crate::answers::clip;
@@ -17,7 +17,7 @@ const LABEL_BYTES_MAX: usize = 200;
 
 /// The levels, and the counts since the start of the node.
 #[derive(Debug, Default)]
-pub(crate) struct Reading(VecMap<Key, f64>);
+pub(crate) struct Reading(BTreeMap<Key, f64>);
 
 impl Reading {
     /// Reads the metrics `text` of `node`.

@@ -1,8 +1,8 @@
 //! The series of one node, in rings of a fixed size.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use catga_core::sorted::{VecMap, VecSet};
 use serde::{Deserialize, Serialize};
 
 use super::SeriesQuery;
@@ -55,9 +55,9 @@ pub(crate) struct Store {
     pub(super) heads: [Head; 2],
     /// The sampled time of each step.
     pub(super) seconds: Slots,
-    pub(super) series: VecMap<Key, Slots>,
+    pub(super) series: BTreeMap<Key, Slots>,
     /// When each metric last had a value for which there was no room. It is not saved.
-    pub(super) dropped_ms: VecMap<Metric, u64>,
+    pub(super) dropped_ms: BTreeMap<Metric, u64>,
 }
 
 fn empty() -> Slots {
@@ -146,9 +146,9 @@ impl Store {
     }
 
     /// The messages that have series of their own.
-    fn messages(&self) -> VecSet<String> {
+    fn messages(&self) -> BTreeSet<String> {
         let keys = self.series.keys().filter(|key| key.metric.is_of_messages());
-        let names: VecSet<_> = keys.filter_map(|key| key.subject.as_deref()).collect();
+        let names: BTreeSet<_> = keys.filter_map(|key| key.subject.as_deref()).collect();
         names.into_iter().filter(|name| *name != OTHER).map(str::to_owned).collect()
     }
 
@@ -171,7 +171,7 @@ impl Store {
         &self,
         query: &SeriesQuery,
         now_ms: u64,
-    ) -> (Vec<f32>, VecMap<Key, Vec<f32>>) {
+    ) -> (Vec<f32>, BTreeMap<Key, Vec<f32>>) {
         let Layout { resolution, points, steps_per_point, last_step } = query.layout(now_ms);
         let head = self.heads[resolution.ring];
         let slot_of = |before_last: usize| {
@@ -186,7 +186,7 @@ impl Store {
             slots.chunks(steps_per_point).map(point).collect()
         };
         // Series are added step by step, since the sum of their highest levels may never have been reached.
-        let mut sums = VecMap::<Key, Slots>::new();
+        let mut sums = BTreeMap::<Key, Slots>::new();
         for (key, values) in &self.series {
             for group in query.groups_of(key) {
                 let total = sums.entry(group).or_insert_with(empty);

@@ -4,9 +4,9 @@
 //! Each import (in its `Link`) and each export keeps its own counts. This module copies those counts each time the
 //! metrics are read.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_core::sorted::VecMap;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -71,7 +71,7 @@ impl ApplicationMetrics {
 
         let Some(server) = &applications.server else { return };
         // A caller may use several exports, so its counts are added up.
-        let mut by_caller = VecMap::<&str, CallTotals>::new();
+        let mut by_caller = BTreeMap::<&str, CallTotals>::new();
         for (caller, counts) in server.counts() {
             by_caller.entry(caller).or_default().add(counts);
         }

@@ -8,8 +8,6 @@ use catga_host::timeout;
 use crate::applications::Applications;
 use crate::base::part::{Part, Phase, Shutdown, Stopping};
 
-const LOG_TARGET: &str = "catga_runtime::node::shutdown";
-
 impl Part for Applications {
     fn stop<'a>(&'a self, phase: Phase, shutdown: &'a Shutdown<'a>) -> Stopping<'a> {
         let server = self.server.as_ref()?;
@@ -22,7 +20,7 @@ impl Part for Applications {
             })),
             Phase::Flush => Some(Box::pin(async move {
                 if !server.flush(&*node.host, shutdown.time_left()).await {
-                    tracing::warn!(target: LOG_TARGET, node = %node.name, "answers to other applications were not sent");
+                    tracing::warn!(node = %node.name, "answers to other applications were not sent");
                     shutdown.note_incomplete();
                 }
             })),

@@ -7,8 +7,9 @@
 //! The node may learn of the guard first, or of the untagged event first. So it remembers both for each tag, and
 //! compares their offsets whenever either changes.
 
+use std::collections::BTreeMap;
+
 use catga_core::Offset;
-use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::FindingCode;
@@ -19,7 +20,7 @@ const NAMES_MAX: usize = 1024;
 
 /// What the node knows about each tag, by the name of the tag.
 #[derive(Debug, Default)]
-pub(crate) struct GuardedTags(Mutex<VecMap<String, TagUses>>);
+pub(crate) struct GuardedTags(Mutex<BTreeMap<String, TagUses>>);
 
 /// The guards on one tag, and the events that lack the tag.
 #[derive(Debug, Default)]

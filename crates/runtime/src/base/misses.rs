@@ -14,8 +14,6 @@ use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Family;
 
-const LOG_TARGET: &str = "catga_runtime::base::misses";
-
 /// A predicate that is true for the events that a reader wants.
 pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
 
@@ -58,7 +56,7 @@ impl Misses {
         self.0.get_or_create(&[("kind", "saga"), ("name", "")]).inc();
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
                     check the saga, and choose a longer `ended`";
-        tracing::warn!(target: LOG_TARGET, saga, %stream, "the saga {what}");
+        tracing::warn!(saga, %stream, "the saga {what}");
         let finding = FindingCode::SagaMissedEvents.finding(format!("saga {saga} {what}"));
         node.findings.raise(finding);
     }
@@ -170,8 +168,7 @@ impl MissCheck {
             self.expects_all = Some(false);
             let Self { kind, name, .. } = *self;
             self.misses.0.get_or_create(&[("kind", kind), ("name", name)]).inc();
-            tracing::warn!(target: LOG_TARGET,
-                kind,
+            tracing::warn!(kind,
                 name,
                 stream = stream.map(StreamName::as_str),
                 %after,

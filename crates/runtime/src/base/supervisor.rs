@@ -31,11 +31,11 @@ mod suspects;
 mod tests;
 mod work;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::{Backoff, Host};
 use parking_lot::Mutex;
 
@@ -68,7 +68,7 @@ pub(crate) struct Supervisor {
     suspects: Suspects,
     /// Each piece of work by its kind and name. The references are weak, so dropped work is not reported as stalled. An
     /// owner drops its work when the work moves to another node, for example.
-    works: Mutex<VecMap<(WorkKind, String), Weak<WorkState>>>,
+    works: Mutex<BTreeMap<(WorkKind, String), Weak<WorkState>>>,
 }
 
 impl Supervisor {

@@ -11,13 +11,13 @@ mod entry;
 mod joined_handler;
 mod registration;
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::panic_message;
 use catga_core::saga::StepResult;
-use catga_core::sorted::VecMap;
 
 use self::entry::ReplyFromJson;
 pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, SagaHandler};
@@ -38,7 +38,7 @@ pub(crate) type AttemptResult = Result<StepResult, JobError>;
 /// All commands that the jobs of this node can run, by name.
 #[derive(Default)]
 pub(crate) struct Catalog {
-    entries: VecMap<&'static str, CatalogEntry>,
+    entries: BTreeMap<&'static str, CatalogEntry>,
     /// Set on a shard, so that a saga that cannot draw its own ids is reported.
     pub(crate) shard_rule: Option<Arc<dyn ShardRule>>,
 }

@@ -16,8 +16,6 @@ use crate::PeerCalls;
 use crate::base::context::NodeContext;
 use crate::command::forward::wall_clock_of;
 
-const LOG_TARGET: &str = "catga_runtime::command::clock_check";
-
 /// How far the wall clocks of two members may differ and still agree.
 const SKEW_MAX_MS: u64 = 60_000;
 
@@ -86,7 +84,7 @@ impl ClockCheck {
             if let Some(problem) = &problem
                 && self.clock_warning().is_none()
             {
-                tracing::warn!(target: LOG_TARGET, "{problem}");
+                tracing::warn!("{problem}");
             }
             let has_failed = problem.is_some();
             *self.last.lock() = Some(Comparison { at, wall_ms, problem });

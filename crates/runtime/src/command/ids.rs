@@ -29,8 +29,6 @@ use self::session::{Session, SessionAcks};
 use crate::base::context::NodeContext;
 use crate::command::forward::{Forwarder, catch_up, open_session};
 
-const LOG_TARGET: &str = "catga_runtime::command::ids";
-
 /// The pause after a failed attempt to open a session.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -78,7 +76,7 @@ impl MessageIds {
             Ok(session) => Session::new(session),
             Err(fault) if fault.code() == FaultCode::StorageFull => {
                 catch_up(host, journal, wait).await?;
-                tracing::warn!(target: LOG_TARGET, node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
+                tracing::warn!(node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
                 Session::unopened()
             }
             Err(fault) => return Err(fault),
@@ -173,8 +171,7 @@ impl MessageIds {
                     self.mark_superseded();
                     return peers.hand_over().await;
                 }
-                tracing::warn!(target: LOG_TARGET,
-                    node = %self.node.name, session = self.session.id().0,
+                tracing::warn!(node = %self.node.name, session = self.session.id().0,
                     "the session was closed, since this node was removed, or the request of an earlier \
                      process of it was committed late; opening another"
                 );
@@ -189,7 +186,7 @@ impl MessageIds {
                 Err(fault) => {
                     // The code that notices a full disk has already logged it.
                     if fault.code() != FaultCode::StorageFull {
-                        tracing::warn!(target: LOG_TARGET, node = %self.node.name, %fault, "cannot open a session; trying again");
+                        tracing::warn!(node = %self.node.name, %fault, "cannot open a session; trying again");
                     }
                     // The session stays closed, so the next round tries again.
                     host.sleep(RETRY_AFTER).await;
@@ -205,7 +202,7 @@ impl MessageIds {
              set NODE_ID to another name",
             self.node.name
         );
-        tracing::error!(target: LOG_TARGET, node = %self.node.name, "{message}");
+        tracing::error!(node = %self.node.name, "{message}");
         let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
     }
 }

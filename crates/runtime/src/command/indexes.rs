@@ -8,19 +8,17 @@
 //! Changing the number of *parts* of the values does the same harm: `(tenant, email)` matches no value that was indexed
 //! as `email` alone. So the record also stores that number.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Condition, Fault, IndexName, StreamName};
 use catga_engine::RecordWrite;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
 use crate::{Finding, FindingCode};
-
-const LOG_TARGET: &str = "catga_runtime::command::indexes";
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
@@ -87,15 +85,15 @@ impl fmt::Display for Index {
 #[derive(Debug)]
 pub(crate) struct Indexes {
     node: Arc<NodeContext>,
-    declared: VecSet<Index>,
+    declared: BTreeSet<Index>,
     /// The indexes that are declared with `.mixed_index(…)`, whose values may have any number of parts.
-    mixed: VecSet<Index>,
+    mixed: BTreeSet<Index>,
     /// Each index's record value, as last read. The records are read when the node starts, and again at each use of an
     /// index whose record was missing or empty.
-    recorded: Mutex<VecMap<Index, Bytes>>,
+    recorded: Mutex<BTreeMap<Index, Bytes>>,
     /// The indexes that the program has tried to use without declaring them. They are reported as findings. The fault
     /// that refuses such a use might go unnoticed, since its text may be withheld from the log.
-    used_undeclared: Mutex<VecSet<Index>>,
+    used_undeclared: Mutex<BTreeSet<Index>>,
     /// The indexes that have a record and have passed [`admit`](Self::admit). They cannot fail that check later, so
     /// further uses skip it.
     admitted: Mutex<Vec<IndexName>>,
@@ -119,7 +117,7 @@ impl Indexes {
 
         indexes.read_records().await?;
         for finding in indexes.findings() {
-            tracing::error!(target: LOG_TARGET, "{finding}");
+            tracing::error!("{finding}");
         }
         Ok(indexes)
     }

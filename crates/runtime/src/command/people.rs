@@ -32,8 +32,6 @@ use self::keys::{RecordedPerson, person_erased};
 use crate::base::late::Late;
 use crate::command::{Commands, Running};
 
-const LOG_TARGET: &str = "catga_runtime::command::people";
-
 /// Decrypts personal data, and erases people.
 ///
 /// A service gets this handle from [`Wiring::people`](crate::Wiring::people), and other code from
@@ -153,7 +151,7 @@ pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> R
 
     let (event, records) = person_erased(id, reason.trim());
     commands.append_with_records(event, records).await?;
-    tracing::info!(target: LOG_TARGET, person = id, "erased the data of a person");
+    tracing::info!(person = id, "erased the data of a person");
     Ok(())
 }
 

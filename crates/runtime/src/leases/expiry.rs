@@ -4,9 +4,9 @@
 //! a record unchanged for the holder's lease time, it deletes the record and the holder's leases. The node measures
 //! that time with its own monotonic clock only, so the wall clocks of the nodes need not agree.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
@@ -21,8 +21,6 @@ use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::restore::RESUMED;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::leases::expiry";
-
 /// The shortest pause between two scans of the holder records, since a holder may write thousands of times a second.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
 
@@ -30,7 +28,7 @@ const SCAN_PAUSE: Duration = Duration::from_millis(100);
 const USUAL_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// The holders that the last scan has found, by their ids.
-type Holders = VecMap<u64, WatchedHolder>;
+type Holders = BTreeMap<u64, WatchedHolder>;
 
 /// What this node has seen of one holder.
 #[derive(Clone, Copy)]
@@ -157,7 +155,7 @@ async fn expire(scheduler: &Scheduler, holder: u64, recorded_at: Offset) -> Resu
 
     match scheduler.commands.request_writes(writes).await {
         Ok(()) => {
-            tracing::info!(target: LOG_TARGET,
+            tracing::info!(
                 node = holder_node,
                 leases = lease_count,
                 "the leases of a process have expired"

@@ -24,11 +24,11 @@
 
 mod step;
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, Offset, Outcome};
 use catga_host::timeout;
 use catga_journal::RecordWatch;
@@ -70,7 +70,7 @@ struct Holder<'a> {
     /// The leases that the journal may record as this holder's, although they were never given to a task of the
     /// program. The effect that acquires them is either in doubt, or took so long that they were already lost. A later
     /// step releases them.
-    names_in_doubt: VecSet<Arc<str>>,
+    names_in_doubt: BTreeSet<Arc<str>>,
     /// True if an effect that creates the holder record is in doubt. That effect's condition is that the record is
     /// absent, so it could still commit after the record has been created and deleted again. The holder therefore takes
     /// a new id when its record is deleted.
@@ -99,7 +99,7 @@ pub(super) async fn run(scheduler: &Scheduler, table: &Arc<LeaseTable>) {
         began_at: node.journal.applied().get(),
         recorded_at: None,
         renewed_at: Duration::ZERO,
-        names_in_doubt: VecSet::new(),
+        names_in_doubt: BTreeSet::new(),
         needs_new_id: false,
         conflicts: 0,
         is_resumed: false,

@@ -19,8 +19,6 @@ use crate::command::leases::checked_name;
 use crate::node::NodeInner;
 use crate::{Finding, FindingCode, Lease, Node, StartFault};
 
-const LOG_TARGET: &str = "catga_runtime::node::leases::singleton";
-
 /// A failure within this time after the previous one continues a [`FailureStreak`]. The finding about a streak also
 /// lasts for this time after the last failure.
 const STREAK_GAP: Duration = Duration::from_mins(10);
@@ -105,7 +103,7 @@ impl Singleton {
         let runs = async move {
             let mut short_runs = 0_u32;
             while let Some(EndedRun { error, lasted }) = self.run_once(&leases, &weak_node).await {
-                tracing::warn!(target: LOG_TARGET,
+                tracing::warn!(
                     singleton = self.name,
                     error,
                     "a singleton has ended; starting it again"
@@ -138,7 +136,7 @@ impl Singleton {
         };
         let node = Node(node.upgrade()?);
         let RevokeOnDrop(held) = &lease;
-        tracing::info!(target: LOG_TARGET,
+        tracing::info!(
             singleton = self.name,
             token = held.token(),
             "a singleton runs on this node"

@@ -4,11 +4,10 @@
 //! the table has a queue of waiters and at most one [`Grant`], the state of an acquired lease. So two tasks of one
 //! process exclude each other, as two processes do.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use catga_journal::FillLevel;
@@ -41,7 +40,7 @@ pub(super) struct LeaseTable {
 /// The part of the table that is under its lock.
 #[derive(Default)]
 struct Slots {
-    by_name: VecMap<Arc<str>, Slot>,
+    by_name: BTreeMap<Arc<str>, Slot>,
     /// True once the node is stopping. No waiter is added after that.
     is_closed: bool,
 }

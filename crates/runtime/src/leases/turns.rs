@@ -8,10 +8,10 @@
 //!
 //! Each process applies the rules on its own. Nothing about turns is recorded.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::Host;
 
 /// How long a process may acquire one lease again and again without a pause. It is also the longest pause.
@@ -25,7 +25,7 @@ const DELAY_MAX: Duration = Duration::from_millis(40);
 
 /// This process's turn for each lease that it has used lately, by lease name.
 #[derive(Default)]
-pub(super) struct Turns(VecMap<Arc<str>, LeaseTurn>);
+pub(super) struct Turns(BTreeMap<Arc<str>, LeaseTurn>);
 
 /// This process's turn for one lease. All times are readings of the monotonic clock.
 #[derive(Default)]

@@ -31,8 +31,6 @@ use crate::scheduler::listing::ScannedRecord;
 use crate::views::copies::ViewCopies;
 use crate::{Backup, BackupError, Backups};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::backup";
-
 /// Makes the backups of one node.
 pub(crate) struct BackupMaker {
     commands: Arc<Commands>,
@@ -125,7 +123,7 @@ impl BackupMaker {
                 let made = backup.await;
                 if let Err(error) = &made {
                     let dir = destination.dir().display().to_string();
-                    tracing::error!(target: LOG_TARGET, %error, dir, "no backup was made");
+                    tracing::error!(%error, dir, "no backup was made");
                 }
                 if let Some(maker) = maker.upgrade() {
                     maker.count(made.is_ok());
@@ -219,14 +217,14 @@ async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
 async fn keep_all_while_module_moves(commands: &Commands, into: Backups) -> Backups {
     // A damaged index must not prevent a backup. Keeping all backups is the safe choice then.
     let Ok(imports) = ImportRecord::all(&*commands.node.journal).await else {
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(
             "this backup removes no older one, since the records of imports cannot be read"
         );
         return into.keep(usize::MAX);
     };
     for ScannedRecord { name: application, record, .. } in imports {
         if record.awaited_hand_over().is_some() {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 application,
                 "BACKUP_KEEP removes no backup until this application has answered; start it from the backup of \
                  its hand-over"

@@ -34,8 +34,6 @@ use crate::base::supervisor::WorkKind;
 use crate::views::copies::ViewCopies;
 use crate::views::stored_view::StoredView;
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::database_checkpoint";
-
 /// The longest pause after a successful [round](DatabaseCheckpointer::round). Each round costs the database three
 /// transactions.
 const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -183,7 +181,7 @@ impl DatabaseCheckpointer {
         if accepted.is_ok() {
             self.coverage.cover(&needed);
         } else if let Err(fault) = self.database.discard(&checkpoint).await {
-            tracing::warn!(target: LOG_TARGET, %fault, "cannot remove an unusable checkpoint from the database");
+            tracing::warn!(%fault, "cannot remove an unusable checkpoint from the database");
         }
         accepted
     }

@@ -9,11 +9,11 @@
 //! - [`rehearse_at_start`] checks a limited number of jobs on each starting node, and raises the finding
 //!   `rehearsal-failed`. It repeats the rehearsal until no job fails.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Fault;
-use catga_core::sorted::VecMap;
 use catga_host::Task;
 use catga_journal::Journal;
 use serde::Serialize;
@@ -30,8 +30,6 @@ use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
 use crate::sends::SendRecord;
 use crate::{Finding, FindingCode, sagas, sends};
-
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::rehearsal";
 
 /// In one rehearsal, a running node checks at most this many sends, and at most this many sagas.
 const NODE_JOBS_MAX: usize = 10_000;
@@ -68,7 +66,7 @@ pub struct Rehearsal {
 
 /// The findings about fields that this build may have renamed. The key is the text of the finding, so that many jobs
 /// with the same field give one finding.
-type FieldsInDoubt = VecMap<String, Finding>;
+type FieldsInDoubt = BTreeMap<String, Finding>;
 
 /// Checks all sagas and sends in `journal`, without a running node.
 pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
@@ -181,7 +179,7 @@ pub(crate) async fn rehearse_at_start(scheduler: &Arc<Scheduler>) -> Option<Task
     }
     let FailedRehearsal { findings, mut repeat_after } = rehearse_and_report(scheduler).await?;
     for finding in findings {
-        tracing::warn!(target: LOG_TARGET, finding, "rehearsal: this build cannot run an open saga or send");
+        tracing::warn!(finding, "rehearsal: this build cannot run an open saga or send");
     }
 
     let task_scheduler = Arc::clone(scheduler);
@@ -226,7 +224,7 @@ async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
         ..Rehearsal::default()
     });
     for warning in warnings {
-        tracing::warn!(target: LOG_TARGET, warning, "rehearsal: this build may have renamed a step or an id");
+        tracing::warn!(warning, "rehearsal: this build may have renamed a step or an id");
     }
 
     let code = FindingCode::RehearsalFailed;

@@ -11,11 +11,11 @@
 
 mod bookmark;
 
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Offset, RecordedEvent};
 use catga_host::{Backoff, BoxFuture, Task};
 use catga_journal::Filter;
@@ -27,8 +27,6 @@ use crate::base::stamp::stamp;
 use crate::command::Commands;
 use crate::command::releases::NameCollisions;
 use crate::{Finding, FindingCode};
-
-const LOG_TARGET: &str = "catga_runtime::upkeep::unknown_events";
 
 /// The number of events in one read.
 const PAGE: usize = 256;
@@ -57,7 +55,7 @@ struct Search {
     /// The offset at which the current read ends: at first the end of the history, and later the end of a gap.
     end: Offset,
     /// The events that have a finding already.
-    reported: VecSet<UnknownEvent>,
+    reported: BTreeSet<UnknownEvent>,
     /// The parts of the history that were skipped after failed reads, in the order of their offsets.
     gaps: Vec<Gap>,
     /// How many offsets the search skips after a failed read.
@@ -95,7 +93,7 @@ pub(crate) fn search(
             commands: commands.clone(),
             upto: Offset::ZERO,
             end,
-            reported: VecSet::new(),
+            reported: BTreeSet::new(),
             gaps: Vec::new(),
             gap_length: end.0.div_ceil(GAPS_MAX),
         };
@@ -168,7 +166,7 @@ impl Search {
                 && let Some(stamp) = stamp(&*self.commands.node.journal, self.upto).await
                 && let Err(error) = bookmark.write(self.upto, stamp).await
             {
-                tracing::debug!(target: LOG_TARGET, %error, "cannot store how far the history is searched");
+                tracing::debug!(%error, "cannot store how far the history is searched");
             }
             yield_now().await;
         }
@@ -183,7 +181,7 @@ impl Search {
             // Raise no finding, since a damaged history file is reported elsewhere. Continue after the gap, so that the
             // damage hides no later event.
             Err(fault) => {
-                tracing::warn!(target: LOG_TARGET, %fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
+                tracing::warn!(%fault, at = %self.upto, "cannot search this part of the history for unknown events; trying again later");
                 let gap_end = self.end.min(Offset(self.upto.0 + self.gap_length));
                 self.gaps.push(Gap { after: self.upto, upto: gap_end });
                 self.upto = gap_end;

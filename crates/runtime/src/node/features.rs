@@ -30,8 +30,6 @@ use crate::{
     ScheduleStatus, Sends, StateHistory, States,
 };
 
-const LOG_TARGET: &str = "catga_runtime::node::features";
-
 /// How many people's encryption keys `load_people` loads concurrently. Loading one may take a call to another shard.
 const CONCURRENT_PEOPLE_MAX: usize = 16;
 
@@ -365,7 +363,7 @@ impl Node {
     /// Logs that a backup into `dir` could not be started, and counts that backup as failed.
     #[doc(hidden)]
     pub fn backup_not_started(&self, dir: &Path, why: &str) {
-        tracing::error!(target: LOG_TARGET, why, dir = %dir.display(), "no backup was made");
+        tracing::error!(why, dir = %dir.display(), "no backup was made");
         let is_made = false;
         self.0.backups.count(is_made);
     }

@@ -3,9 +3,7 @@
 //! A module is a named group of services. The builder notes which subscribers, views and outside systems belong to each
 //! module. When the subscriber `charge` fails, the health can then say that the module `billing` is degraded.
 
-use std::collections::HashSet;
-
-use catga_core::sorted::VecSet;
+use std::collections::{BTreeSet, HashSet};
 
 use crate::{Finding, FindingCode, Node, Wiring};
 
@@ -22,11 +20,11 @@ pub struct ModuleStatus {
 /// The names of the parts of a module.
 pub(crate) struct ModuleParts {
     pub(crate) name: &'static str,
-    subscribers: VecSet<&'static str>,
+    subscribers: BTreeSet<&'static str>,
     /// The projections and the tables. A view that several modules read belongs to the first of these modules.
-    projections: VecSet<&'static str>,
+    projections: BTreeSet<&'static str>,
     /// The outside systems that the module calls. One system may belong to several modules.
-    dependencies: VecSet<&'static str>,
+    dependencies: BTreeSet<&'static str>,
 }
 
 impl ModuleParts {

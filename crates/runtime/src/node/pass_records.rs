@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
@@ -115,7 +114,7 @@ impl PassRecords {
 
         // Keep the passes with the highest ranks, and leave one place for the new pass.
         let mut others = read_all(journal).await?;
-        sort_by_key(&mut others, |other| other.record.rank(pass.incarnation));
+        others.sort_by_key(|other| other.record.rank(pass.incarnation));
         for surplus in others.iter().rev().skip(PassRecord::COUNT_MAX - 1) {
             writes.delete(key(&surplus.name));
         }

@@ -8,10 +8,10 @@
 //! 2. Write the record.
 //! 3. Ask all members again. Each updates its copy before it answers, so the pause is in force when the call returns.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, StreamName, Timestamp};
 use catga_host::BoxFuture;
 use futures_util::StreamExt;
@@ -205,10 +205,10 @@ impl<'a> Pauses<'a> {
 
             // This node is added, since a node that runs alone has no list of members.
             let listed = context.peers.iter().flat_map(|peers| peers.members());
-            let members: VecSet<_> =
+            let members: BTreeSet<_> =
                 listed.map(|member| member.name).chain([context.name.clone()]).collect();
 
-            let known_names = &Mutex::new(VecSet::new());
+            let known_names = &Mutex::new(BTreeSet::new());
             let mut questions = Tasks::new();
             for member in members {
                 questions.push(Box::pin(async move {
@@ -275,7 +275,8 @@ impl Change<'_> {
 }
 
 /// The fault for a `name` that is not among the `known` names of this `kind` of work.
-fn unknown_work(kind: Pausable, name: &str, known: &VecSet<String>) -> Fault {
+fn unknown_work(kind: Pausable, name: &str, known: &BTreeSet<String>) -> Fault {
+    let known: Vec<_> = known.iter().map(String::as_str).collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     // Sends are paused by the name of their command.
     let kind = if kind == Pausable::Sends { "command" } else { kind.as_str() };

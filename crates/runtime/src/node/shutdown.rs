@@ -7,8 +7,6 @@ use catga_host::{BoxFuture, timeout};
 use super::Node;
 use crate::base::part::{Phase, Shutdown};
 
-const LOG_TARGET: &str = "catga_runtime::node::shutdown";
-
 /// How long a stopping node waits for its aborted tasks. A task that blocks its thread ignores the abort.
 const ABORT_WAIT: Duration = Duration::from_secs(5);
 
@@ -50,7 +48,7 @@ impl Node {
         if !node.lifecycle.drain() {
             return true;
         }
-        tracing::info!(target: LOG_TARGET, node = %node.name, "draining");
+        tracing::info!(node = %node.name, "draining");
         shutdown.restart_wait();
         let shutdown = &shutdown;
 
@@ -85,7 +83,7 @@ impl Node {
         node.lifecycle.stop();
 
         let drained = shutdown.is_complete();
-        tracing::info!(target: LOG_TARGET, node = %node.name, drained, "stopped");
+        tracing::info!(node = %node.name, drained, "stopped");
         drained
     }
 
@@ -111,7 +109,7 @@ impl Node {
             }
         };
         if timeout(&*node.host, ABORT_WAIT, ended).await.is_err() {
-            tracing::error!(target: LOG_TARGET, node = %node.name, "a subscriber or a fold blocks its thread: the node stops without it");
+            tracing::error!(node = %node.name, "a subscriber or a fold blocks its thread: the node stops without it");
             shutdown.note_incomplete();
         }
     }

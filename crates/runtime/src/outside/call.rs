@@ -22,8 +22,6 @@ use tokio::sync::SemaphorePermit;
 use super::dependency::BreakerPermit;
 use super::{Outside, OutsideError};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::outside::call";
-
 /// The rate limit hands out one *token* per attempt. A job's first call waits at most this long for its token. If the
 /// wait would be longer, the job is postponed.
 const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -92,7 +90,7 @@ impl<E: fmt::Display> Outside<E> {
             if !may_retry {
                 return Err(error);
             }
-            tracing::debug!(target: LOG_TARGET, name = self.dependency.name, attempts, %error, "retrying a call in {delay:?}");
+            tracing::debug!(name = self.dependency.name, attempts, %error, "retrying a call in {delay:?}");
             last_error = Some(error);
             host.sleep(delay).await;
         }

@@ -20,8 +20,6 @@ use crate::base::error_texts::{ErrorWatch, shortened};
 use crate::base::retry_hints::text::{AT_CONCURRENCY, AT_RATE};
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::outside::dependency";
-
 const DEFAULT_CONCURRENCY: Concurrency = Concurrency { running: 100, waiting: 1000 };
 
 /// How long a caller should wait before it tries again, after the concurrency limit has refused its call.
@@ -290,7 +288,7 @@ impl BreakerPermit<'_> {
         if state.circuit.record_answer(self.ticket).is_some() {
             metrics.breaker_open.set(0);
             drop(state);
-            tracing::info!(target: LOG_TARGET, name, "circuit breaker closed");
+            tracing::info!(name, "circuit breaker closed");
         }
     }
 
@@ -317,9 +315,9 @@ impl BreakerPermit<'_> {
         drop(state);
 
         if transition == Transition::Opened {
-            tracing::error!(target: LOG_TARGET, name, failures, error, "circuit breaker opened: no calls for {wait:?}");
+            tracing::error!(name, failures, error, "circuit breaker opened: no calls for {wait:?}");
         } else {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 name,
                 error,
                 "circuit breaker stays open for {wait:?}: the probe failed"

@@ -4,9 +4,8 @@
 //! here, so that all guards named "bank" get the same [`Dependency`]. The start then checks their settings for
 //! conflicts, and the node's health reads their findings.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-use catga_core::sorted::{VecMap, VecSet};
 
 use super::dependency::Dependency;
 use super::metrics::MetricFamilies;
@@ -18,9 +17,9 @@ use crate::base::metrics::Metrics;
 /// The external systems that a node calls, by name.
 #[derive(Default)]
 pub(crate) struct Dependencies {
-    all: VecMap<&'static str, Arc<Dependency>>,
+    all: BTreeMap<&'static str, Arc<Dependency>>,
     /// The names that services have asked for since the last [`take_requested`](Self::take_requested).
-    requested: VecSet<&'static str>,
+    requested: BTreeSet<&'static str>,
     metrics: MetricFamilies,
 }
 
@@ -58,7 +57,7 @@ impl Dependencies {
 
     /// Returns the names that services have asked for, and clears that list. The builder uses this to learn which
     /// systems each module of the program calls.
-    pub(crate) fn take_requested(&mut self) -> VecSet<&'static str> {
+    pub(crate) fn take_requested(&mut self) -> BTreeSet<&'static str> {
         std::mem::take(&mut self.requested)
     }
 

@@ -3,11 +3,11 @@
 //! When a saga is due, the scheduler calls [`Job::run`], which starts a [`worker`]. This file also lists the background
 //! tasks that wake sagas, and counts the open sagas for metrics and health findings.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 
 use catga_core::Fault;
-use catga_core::sorted::VecMap;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use futures_util::future::Either;
@@ -77,7 +77,7 @@ impl SagaJob {
             retry_blocked_by_code(scheduler).await?;
         }
 
-        let mut by_command_and_state = VecMap::<(String, &'static str), i64>::new();
+        let mut by_command_and_state = BTreeMap::<(String, &'static str), i64>::new();
         let mut scan = RecordScan::new(scheduler.journal(), PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SagaRecord>().await? {
             counts.add_job(&name, record.incarnation);

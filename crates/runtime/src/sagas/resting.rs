@@ -3,7 +3,8 @@
 //! A saga that is loaded from the journal replays all steps of its run. If it did so at each wake-up, a run of n steps
 //! would cost n² replayed steps. This is only a cache: a saga that is dropped from it is loaded again.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 use super::machine::Machine;
@@ -21,9 +22,9 @@ pub(crate) struct RestingSagas(Mutex<Table>);
 #[derive(Default)]
 struct Table {
     /// The sagas, by their names `COMMAND/KEY[/PRINCIPAL]`.
-    by_job: VecMap<String, RestingSaga>,
+    by_job: BTreeMap<String, RestingSaga>,
     /// The names of the sagas, in the order in which they were added.
-    by_arrival: VecMap<u64, String>,
+    by_arrival: BTreeMap<u64, String>,
     /// The estimated memory of all sagas in the table.
     bytes: usize,
 }

@@ -35,8 +35,6 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::worker";
-
 /// With at least this many steps, a replay counts as long, so the saga stays in memory while it waits.
 const LONG_REPLAY_STEPS: usize = 32;
 
@@ -190,7 +188,7 @@ async fn load(
 
 fn saga_span(id: &SagaId, context: &Context) -> Span {
     let trace_id = context.trace.map(|trace| format!("{:032x}", trace.trace_id));
-    tracing::debug_span!(target: LOG_TARGET, "saga", saga = %id, trace_id)
+    tracing::debug_span!("saga", saga = %id, trace_id)
 }
 
 impl<'a> Worker<'a> {

@@ -6,7 +6,8 @@
 //! first and the last of these keys are in memory, so a backlog of a million jobs takes no more memory than a backlog
 //! of two.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -22,7 +23,7 @@ pub(super) struct BacklogKey {
 pub(super) struct Backlogs {
     /// Has an entry for each backlog. The value is `None` if the scanner has taken the range, and no
     /// pointer was added since.
-    ranges: Mutex<VecMap<BacklogKey, Option<PointerRange>>>,
+    ranges: Mutex<BTreeMap<BacklogKey, Option<PointerRange>>>,
     /// Announces each backlog that begins. It needs no bound, since a command has at most two.
     begun: UnboundedSender<BacklogKey>,
 }

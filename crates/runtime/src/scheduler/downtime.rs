@@ -31,8 +31,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::agenda::downtime";
-
 /// The key of the last [`Reading`].
 const READING: &str = "catga.agenda/clocks";
 
@@ -192,7 +190,7 @@ impl LastReading {
         // A wall clock that is ahead looks like a downtime, and would make timers fire early.
         let host = &*commands.node.host;
         if timeout(host, CONFIRMATION_WAIT, commands.clock.confirm_wall()).await.is_err() {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 "timers do not count the downtime: the members do not confirm the wall clock"
             );
             return Ok(());
@@ -218,7 +216,7 @@ impl LastReading {
         // The next downtime is measured from this new reading.
         record_clocks(Now::of(commands), &mut writes);
         if commands.committer.commit_writes(writes, &NO_CONTEXT).await?.is_some() {
-            tracing::info!(target: LOG_TARGET, seconds = ms / 1000, "timers count the time in which no node ran");
+            tracing::info!(seconds = ms / 1000, "timers count the time in which no node ran");
         }
         Ok(())
     }

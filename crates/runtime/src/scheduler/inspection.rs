@@ -5,7 +5,8 @@
 //! do so again at each start. So the supervisor counts each inspection as an attempt, and rejects a job whose attempts
 //! keep crashing the process.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 use super::Scheduler;
@@ -19,7 +20,7 @@ const WORK: &str = "catga.rehearsal";
 /// The supervisor rejects such a job only once, and would allow the next attempt. This map remembers each rejection, so
 /// that this process never inspects the job again.
 #[derive(Default)]
-pub(super) struct CrashedInspections(Mutex<VecMap<(WorkKind, String), Interrupted>>);
+pub(super) struct CrashedInspections(Mutex<BTreeMap<(WorkKind, String), Interrupted>>);
 
 /// Runs inspections of the jobs of one kind.
 pub(crate) struct Inspector<'a> {

@@ -4,13 +4,13 @@
 //! and turns all jobs with the same [`Problem`] into one finding, such as "stuck sagas: 3, such as …". After each
 //! count, it also records in the journal whether jobs are held for an operator.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Timestamp};
 use catga_host::BoxFuture;
 
@@ -54,7 +54,7 @@ pub(crate) struct JobCounts {
     is_resumed: bool,
     /// The number of jobs that were counted. It determines the pause before the next count.
     records: u32,
-    problems: VecMap<FindingCode, Affected>,
+    problems: BTreeMap<FindingCode, Affected>,
     /// The findings that are about a single job.
     findings: Vec<Finding>,
     /// The jobs are counted again when one of these futures is ready, even if no record has changed.
@@ -130,7 +130,7 @@ impl JobCounts {
             incarnation: scheduler.journal().incarnation(),
             is_resumed,
             records: 0,
-            problems: VecMap::new(),
+            problems: BTreeMap::new(),
             findings: Vec::new(),
             triggers: Vec::new(),
         })

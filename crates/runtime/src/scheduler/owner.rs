@@ -33,8 +33,6 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::commit::Writes;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::agenda::owner";
-
 /// How often the owner records a reading of the journal time and the wall clock while a timer is pending.
 ///
 /// A [downtime](super::downtime), a period in which no node ran, is measured from the last reading. A wall clock that
@@ -278,7 +276,7 @@ impl<'s> Owner<'s> {
         }
 
         if let Err(fault) = scheduler.commit(writes).await {
-            tracing::debug!(target: LOG_TARGET, %fault, "cannot record the journal time");
+            tracing::debug!(%fault, "cannot record the journal time");
         }
     }
 }

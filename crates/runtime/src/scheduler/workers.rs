@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use catga_core::StreamName;
-use catga_core::sorted::VecMap;
 use catga_journal::Journal;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
@@ -34,20 +33,20 @@ pub(crate) struct Workers {
     /// Notified when the last mailbox is removed.
     emptied: Notify,
     /// The slots of each command, by the name of the command.
-    slots: Mutex<VecMap<String, Arc<Slots>>>,
+    slots: Mutex<BTreeMap<String, Arc<Slots>>>,
     /// The permits for the slots that all commands share.
     shared: Arc<Semaphore>,
     /// The number of shared slots. It is also the most workers that any one command may have.
     limit: usize,
     /// The slots for calls to other applications, by the name of the application.
-    at_callees: Mutex<VecMap<String, CalleeSlots>>,
+    at_callees: Mutex<BTreeMap<String, CalleeSlots>>,
 }
 
 /// The slots of the workers that call one other application.
 #[derive(Debug)]
 struct CalleeSlots {
     shared: Arc<Semaphore>,
-    by_command: VecMap<String, Arc<Slots>>,
+    by_command: BTreeMap<String, Arc<Slots>>,
 }
 
 /// The slot that a worker occupies.
@@ -116,7 +115,7 @@ impl Workers {
         }
         let callee = at_callees.entry(gate.application.clone()).or_insert_with(|| CalleeSlots {
             shared: Arc::new(Semaphore::new(self.limit)),
-            by_command: VecMap::new(),
+            by_command: BTreeMap::new(),
         });
         let work = self.slots(command).work.clone();
         let slots = Arc::new(Slots::new(work, &callee.shared, self.limit));

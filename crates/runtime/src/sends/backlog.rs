@@ -4,9 +4,9 @@
 //! or held. It is not while it waits for its time or for a retry. The leader finds the backlogs when it
 //! [counts](super::job) the sends.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -19,7 +19,7 @@ use crate::scheduler::time::{Now, Time};
 /// The backlogs that one count has found so far.
 #[derive(Default)]
 pub(super) struct BacklogCount {
-    by_command: VecMap<String, Backlog>,
+    by_command: BTreeMap<String, Backlog>,
     /// The earliest wall time at which a further send becomes due.
     next_due_ms: Option<u64>,
 }
@@ -33,7 +33,7 @@ struct Backlog {
 
 /// The backlogs of the last count, and their gauges. The only label is the command, so a program has few series.
 pub(super) struct BacklogMetrics {
-    counted: Mutex<VecMap<String, Backlog>>,
+    counted: Mutex<BTreeMap<String, Backlog>>,
     depth: Family<Gauge>,
     age: Family<Gauge>,
 }

@@ -15,11 +15,11 @@ mod dispatcher;
 mod lanes;
 mod place;
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::{Arc, Weak};
 
 use catga_core::StreamName;
-use catga_core::sorted::VecMap;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -42,7 +42,7 @@ use crate::scheduler::workers::LimitGuard;
 pub(super) struct LimitedSends {
     commands: Arc<Commands>,
     /// By the name of the command. A dispatcher is created when the first limited send of its command is due.
-    dispatchers: Mutex<VecMap<String, Arc<Dispatcher>>>,
+    dispatchers: Mutex<BTreeMap<String, Arc<Dispatcher>>>,
     /// The new dispatchers that [`run`](Self::run) has yet to start.
     unstarted: Mutex<Vec<Arc<Dispatcher>>>,
     /// Notified when a dispatcher is added to `unstarted`.

@@ -1,9 +1,9 @@
 //! The state and the metrics of a node's sends and schedules. They live as long as the node.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Timestamp};
 use catga_host::BoxFuture;
 use parking_lot::Mutex;
@@ -33,7 +33,7 @@ pub(crate) struct SendRuntime {
     pub(crate) schedules: Vec<CheckedSchedule>,
     /// The schedules that are due but have not made their send yet. Maps a schedule's name to the wall time at which it
     /// was due.
-    pub(super) due_schedules: Mutex<VecMap<String, u64>>,
+    pub(super) due_schedules: Mutex<BTreeMap<String, u64>>,
     pub(super) is_failure_wanted: IsFailureWanted,
     /// What the node last found out about subscribers of `SendFailed`.
     pub(super) wanted: Mutex<Option<WantedAt>>,

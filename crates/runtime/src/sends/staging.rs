@@ -3,7 +3,8 @@
 //!
 //! The writes become part of the transaction's own effect. So a send exists exactly if its transaction has committed.
 
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{Due, Fault, FaultCode, StagedSend, Timestamp};
 
 use super::kept_status::KeptStatus;
@@ -132,9 +133,9 @@ fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
 ///   payment of its own.
 /// - If the command is itself a saga of this application, the round begins at this transaction, for all these sends
 ///   alike. So their sagas all get the same later event, which raises the finding `saga-event-shared`.
-fn commands_of_series(sends: &[StagedSend]) -> VecSet<&str> {
-    let mut first_dues = VecMap::new();
-    let mut series = VecSet::new();
+fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
+    let mut first_dues = BTreeMap::new();
+    let mut series = BTreeSet::new();
     for send in sends {
         let StagedSend::Send { command, due, .. } = send else { continue };
         let first_due = *first_dues.entry(&*command.name).or_insert(*due);

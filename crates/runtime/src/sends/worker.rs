@@ -29,8 +29,6 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
-
 /// Handles all pointers in `mailbox`. After a fault they are put back, so that the next call handles them again.
 pub(super) async fn run(
     sends: &SendRuntime,
@@ -68,7 +66,7 @@ async fn handle_pointers(
             return Ok(());
         }
 
-        let span = tracing::debug_span!(target: LOG_TARGET, "send", name, command = send.record.command.name);
+        let span = tracing::debug_span!("send", name, command = send.record.command.name);
         let removal = send.removal();
         let mut context = send.record.context.to_context();
         context.failed_attempts = send.record.failures.attempts;

@@ -17,8 +17,6 @@ use crate::base::failure_events::is_failure_event;
 use crate::command::Commands;
 use crate::{Finding, SubscriberStatus};
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription";
-
 /// How long the start of a node waits for the cursors of new subscribers.
 const CURSOR_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -179,7 +177,7 @@ impl Subscriptions {
         };
         let limit = commands.node.limits.start_wait.min(CURSOR_TIMEOUT);
         if timeout(&*commands.node.host, limit, all_recorded).await.is_err() {
-            tracing::warn!(target: LOG_TARGET, "the cursors of new subscribers are not recorded yet");
+            tracing::warn!("the cursors of new subscribers are not recorded yet");
         }
     }
 

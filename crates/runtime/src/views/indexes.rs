@@ -40,8 +40,6 @@ use crate::base::named_files::NamedFiles;
 use crate::command::Commands;
 use crate::{Finding, ProjectionStatus};
 
-const LOG_TARGET: &str = "catga_runtime::read::indexes";
-
 /// How long a start waits for the indexes. After that the node runs, and reports their progress until it is ready.
 const START_WAIT: Duration = Duration::from_secs(5);
 

@@ -53,8 +53,6 @@ use crate::base::retry_hints::{Reason, RetryHints};
 use crate::history::is_retried_read;
 use crate::{Finding, FindingCode, ProjectionStatus, ViewStore};
 
-const LOG_TARGET: &str = "catga_runtime::read::projector";
-
 /// How many events one read from the journal asks for.
 const PAGE: usize = 512;
 
@@ -114,7 +112,7 @@ pub(crate) async fn resume(
     let log_unknown_checkpoints = async move {
         // These files are not removed, since another release of the program may use them.
         for file in store.unknown_checkpoints(&known_names) {
-            tracing::debug!(target: LOG_TARGET, file, "ignoring the checkpoint of an unknown projection");
+            tracing::debug!(file, "ignoring the checkpoint of an unknown projection");
         }
     };
     tasks.push(host.spawn_thread("resume", Box::pin(log_unknown_checkpoints)));
@@ -151,7 +149,7 @@ impl Projections {
             return;
         }
 
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(
             "the last checkpoints were not written within {FINAL_WRITE_WAIT:?}; the next start \
              folds more events"
         );

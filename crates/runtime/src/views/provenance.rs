@@ -27,12 +27,12 @@ mod proof;
 mod statement_ranges;
 mod statements;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::catch_unwind;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use catga_core::sorted::VecSet;
 use catga_core::{
     EventVisitor, Fault, Offset, Projection, RecordedEvent, Stream, StreamEvent, StreamPlace,
     TableProjection,
@@ -92,7 +92,7 @@ pub(crate) struct Provenance {
 
 /// Collects the stream categories of the events that a view folds, such as `order` for the stream `order/7`.
 #[derive(Default)]
-struct Categories(VecSet<&'static str>);
+struct Categories(BTreeSet<&'static str>);
 
 impl EventVisitor for Categories {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
@@ -116,7 +116,7 @@ macro_rules! provenance {
             default_digest: $default_digest,
             state_digest: $state_digest,
             accept: $view::ACCEPT,
-            forgotten: ForgottenEvents::of(&categories.0),
+            forgotten: ForgottenEvents::of(&categories.0.iter().copied().collect::<Vec<_>>()),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: Arc::default(),
             doubt: Mutex::default(),

@@ -15,8 +15,6 @@ use tokio::sync::oneshot;
 use super::provenance::{Proof, Provenance};
 use crate::base::named_files::ReadError;
 
-const LOG_TARGET: &str = "catga_runtime::read::stored_view";
-
 /// The directory, within the data directory, in which a node writes copies and receives them. Its files are temporary:
 /// no later process needs them.
 pub(crate) const SCRATCH_DIR: &str = "view-copies";
@@ -94,7 +92,7 @@ pub(crate) fn remove_copies(files: &dyn Files, dir: &Path, prefix: &str) {
     let names = files.list(dir).unwrap_or_default();
     for name in names.iter().filter(|name| name.starts_with(prefix)) {
         if let Err(error) = files.remove(&dir.join(name)) {
-            tracing::warn!(target: LOG_TARGET, dir = %dir.display(), name, %error, "cannot remove a copy of a view");
+            tracing::warn!(dir = %dir.display(), name, %error, "cannot remove a copy of a view");
         }
     }
 }

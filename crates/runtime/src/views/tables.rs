@@ -83,8 +83,6 @@ pub(crate) use self::projector::TableProjector;
 pub(crate) use self::state::TableState;
 use crate::{Finding, ProjectionStatus};
 
-const LOG_TARGET: &str = "catga_runtime::read::tables";
-
 /// How often a starting node logs the progress of its tables.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -104,8 +102,7 @@ impl Tables {
             while timeout(&**host, PROGRESS_INTERVAL, catch_up()).await.is_err() {
                 let name = table.definition.name;
                 let folded = table.folded.get();
-                tracing::info!(target: LOG_TARGET,
-                    table = name,
+                tracing::info!(table = name,
                     %folded,
                     of = %offset,
                     "filling a table before the node is ready"
@@ -125,7 +122,7 @@ impl Tables {
         // Dropping a store closes its database and flushes it to its file. That blocks, so it runs on a thread.
         let close = host.spawn_thread("close tables", Box::pin(async move { drop(stores) }));
         if timeout(&**host, CLOSE_WAIT, close).await.is_err() {
-            tracing::warn!(target: LOG_TARGET, "the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
+            tracing::warn!("the tables were not closed within {CLOSE_WAIT:?}; no row is lost");
         }
     }
 

@@ -1,10 +1,10 @@
 //! The table of known peer processes.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_core::sorted::{self, VecMap};
 use catga_journal::{MemberState, MemberStatus};
 
 use super::strangers::Strangers;
@@ -41,7 +41,7 @@ pub struct Member {
 
 #[derive(Debug, Default)]
 pub(crate) struct Members {
-    processes: VecMap<Address, Process>,
+    processes: BTreeMap<Address, Process>,
     /// This node's announcement, and its number.
     pub(crate) announcement: (Bytes, u64),
     pub(crate) strangers: Strangers,
@@ -216,7 +216,7 @@ impl Members {
     pub(crate) fn candidates(&self, now: Duration) -> Vec<Address> {
         let mut running: Vec<_> = self.processes.iter().collect();
         running.retain(|(_, it)| it.is_reachable(now) && it.phase() == Some(PeerPhase::Running));
-        sorted::sort_by_key(&mut running, |(_, it)| {
+        running.sort_by_key(|(_, it)| {
             std::cmp::Reverse(it.status.as_ref().map(|it| it.applied_place))
         });
         running.into_iter().map(|(address, _)| address.clone()).collect()

@@ -1,7 +1,7 @@
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 
 use crate::InstanceId;
 
@@ -18,9 +18,9 @@ const IDLE_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct SplitMessages {
     /// The parts so far, by sender and id, with the time of the last.
-    requests: VecMap<(InstanceId, u64), (Vec<u8>, Duration)>,
+    requests: BTreeMap<(InstanceId, u64), (Vec<u8>, Duration)>,
     /// The parts that were not fetched yet.
-    responses: VecMap<(InstanceId, u64), (Bytes, Duration)>,
+    responses: BTreeMap<(InstanceId, u64), (Bytes, Duration)>,
     last_id: u64,
 }
 

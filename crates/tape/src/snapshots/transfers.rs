@@ -1,8 +1,8 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_journal::{Outgoing, SnapshotChunks};
 use parking_lot::Mutex;
 
@@ -18,7 +18,7 @@ pub(crate) struct SnapshotTransfers {
     /// The applier's access to snapshot pieces, if its snapshots have any.
     pub(crate) pieces: Option<Arc<dyn SnapshotChunks>>,
     /// By id, with the time of the last request.
-    pub(super) open: VecMap<u64, (Arc<Transfer>, Duration)>,
+    pub(super) open: BTreeMap<u64, (Arc<Transfer>, Duration)>,
     pub(super) last_id: u64,
 }
 

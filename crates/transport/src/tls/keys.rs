@@ -1,7 +1,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted;
 use catga_host::Host;
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
@@ -96,7 +95,7 @@ fn provider() -> CryptoProvider {
     #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
     let mut provider = ring::default_provider();
     let first = CipherSuite::TLS13_AES_128_GCM_SHA256;
-    sorted::sort_by_key(&mut provider.cipher_suites, |suite| suite.suite() != first);
+    provider.cipher_suites.sort_by_key(|suite| suite.suite() != first);
     provider
 }
 

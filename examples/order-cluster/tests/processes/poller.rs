@@ -86,7 +86,7 @@ async fn a_poller_runs_on_one_node_through_a_kill_and_a_pause() {
         options
             .arguments(["--port", &port, "--feed", path])
             .variable("CATGA__LIMITS__LEASE_TIME", "2s")
-            .variable("RUST_LOG", "warn,catga_runtime::node::leases=info")
+            .variable("RUST_LOG", "warn,catga_runtime::leases=info")
     });
     let mut servers = Servers::new(options.collect(), first_port);
     servers.spawn().expect("the nodes start");

@@ -1,7 +1,7 @@
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use catga_cluster::{Address as Endpoint, LinkState, PeerTransport, Peers};
-use catga_core::sorted::VecMap;
 use catga_postgres::{Registration, Registry};
 use catga_tape::{Address, StoreError};
 use parking_lot::{Mutex, MutexGuard};
@@ -18,7 +18,7 @@ pub(super) struct PeerDirectory {
     /// Where peers reach this process.
     pub(super) endpoint: Endpoint,
     /// The processes that are registered or still connected. Never locked across an await.
-    processes: Mutex<VecMap<Address, Process>>,
+    processes: Mutex<BTreeMap<Address, Process>>,
     /// The number of the last refresh that has started.
     started: AtomicU64,
     /// The number and result of the last refresh. Locked during a refresh, so that waiting calls share the next one.
@@ -142,7 +142,7 @@ impl PeerDirectory {
             && matches!(&*self.transport.link(&process.endpoint).borrow(), LinkState::Up(peer) if peer.id == address.life.0)
     }
 
-    fn processes(&self) -> MutexGuard<'_, VecMap<Address, Process>> {
+    fn processes(&self) -> MutexGuard<'_, BTreeMap<Address, Process>> {
         self.processes.lock()
     }
 }

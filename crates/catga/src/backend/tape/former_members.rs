@@ -1,8 +1,8 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_core::sorted::{VecMap, sort_by};
 use catga_runtime::{MemberState, MemberStatus};
 
 /// How long a departed node still counts as a member. Meanwhile the cluster activates no engine version that the node
@@ -12,7 +12,7 @@ const MEMBER_FOR: Duration = Duration::from_secs(60 * 60);
 /// The nodes that have a session in the journal but are not listed by the log. They have shut down, or stopped before
 /// this process started.
 #[derive(Debug, Default)]
-pub(super) struct FormerMembers(VecMap<NodeName, Seen>);
+pub(super) struct FormerMembers(BTreeMap<NodeName, Seen>);
 
 #[derive(Debug)]
 struct Seen {
@@ -46,7 +46,7 @@ impl FormerMembers {
                 members.push(member.with_engine_version(seen.engine_version.unwrap_or(active)));
             }
         }
-        sort_by(members, |a, b| a.name.cmp(&b.name));
+        members.sort_by(|a, b| a.name.cmp(&b.name));
     }
 
     /// Ends the membership of `name` until it runs again.

@@ -1,9 +1,9 @@
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{
     Aggregate, Boundary, Durable, Event, EventVisitor, FoldError, Handle, Plain, Projection,
     RecordedEvent, Registrar, Request, Service, StreamEvent, StreamName, StreamPlace, Subscriber,
@@ -45,9 +45,9 @@ use super::view_type::ViewType;
 pub struct EventReaders {
     types: Vec<EventType>,
     /// Indexes into `types`, by event name.
-    by_name: VecMap<&'static str, Vec<usize>>,
+    by_name: BTreeMap<&'static str, Vec<usize>>,
     /// The aggregates by the category of their streams.
-    aggregates: VecMap<String, Vec<Vec<(usize, StreamPlace)>>>,
+    aggregates: BTreeMap<String, Vec<Vec<(usize, StreamPlace)>>>,
     /// The aggregates, projections and tables that declare no events.
     silent: Vec<String>,
     views: Vec<ViewType>,

@@ -1,10 +1,10 @@
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_core::{EventFile, EventSample};
 use catga_journal::Which;
 use catga_runtime::payload_json;
@@ -49,7 +49,7 @@ pub fn sample_events(
     which: Option<Which>,
     into: impl AsRef<Path>,
 ) -> Result<Vec<SampledEvent>, Error> {
-    let mut payloads: VecMap<(Arc<str>, u32), Bytes> = VecMap::new();
+    let mut payloads: BTreeMap<(Arc<str>, u32), Bytes> = BTreeMap::new();
     read_events(dir.as_ref(), which, &mut |event| {
         let payload =
             payloads.entry((event.name, event.schema)).or_insert_with(|| event.payload.clone());

@@ -1,8 +1,7 @@
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use catga_core::sorted::VecSet;
 use catga_core::{RecordedEvent, panic_message};
 use catga_journal::Which;
 
@@ -95,7 +94,7 @@ pub fn check_without_ended(
         true
     })?;
     let incomplete = kept_from.iter().filter(|(_, kept)| kept.earlier + 1 < kept.version);
-    let incomplete: VecSet<_> = incomplete.map(|(stream, _)| stream.category()).collect();
+    let incomplete: BTreeSet<_> = incomplete.map(|(stream, _)| stream.category()).collect();
     let compared = views.into_iter().map(|(view, folds)| {
         let ViewType { kind, name, .. } = view;
         let rebuild = match folds.map(FallibleFold::digest) {

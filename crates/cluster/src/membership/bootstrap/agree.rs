@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_core::sorted::VecMap;
 use catga_host::{Host, join_all, timeout};
 use catga_journal::PeerError;
 use futures_util::FutureExt;
@@ -239,12 +238,12 @@ struct Progress {
     started: Duration,
     logged: Duration,
     /// When each member began to reject this node.
-    rejected: VecMap<String, Duration>,
+    rejected: BTreeMap<String, Duration>,
 }
 
 impl Progress {
     fn since(now: Duration) -> Self {
-        Self { started: now, logged: now, rejected: VecMap::new() }
+        Self { started: now, logged: now, rejected: BTreeMap::new() }
     }
 
     /// Logs the missing members from time to time; fails once this node has waited long enough.

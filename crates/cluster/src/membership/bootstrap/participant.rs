@@ -3,7 +3,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use catga_core::sorted;
 use catga_host::{Files, Host};
 use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
@@ -51,7 +50,7 @@ impl Bootstrap {
         mut members: Vec<String>,
         version: u32,
     ) -> Result<Arc<Self>, BootstrapError> {
-        sorted::sort(&mut members);
+        members.sort();
         members.dedup();
         let initial = InitialMembership::read(&*files, &path)?;
         let (has_log, write_lock, adopted) = Default::default();

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catga_core::NodeName;
-use catga_core::sorted;
 use catga_journal::MembershipChange;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -48,7 +47,7 @@ impl MembershipChanger {
         let Some((id, _)) = members.nodes().find(|(_, node)| node.name == *change.member()) else {
             let mut names: Vec<_> =
                 members.nodes().map(|(_, node)| node.name.to_string()).collect();
-            sorted::sort(&mut names);
+            names.sort();
             return StepOutcome::NoSuchMember(Members { members: names });
         };
         if members.get_joint_config().len() > 1 {

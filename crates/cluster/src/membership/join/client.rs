@@ -1,9 +1,9 @@
 //! Sends join requests: first to join the cluster, later to check that this node is still a member.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecSet;
 use catga_host::Host;
 
 use super::JoinHandler;
@@ -36,10 +36,10 @@ pub(crate) struct JoinClient {
     /// The address of this node.
     address: Address,
     /// The configured addresses of other nodes.
-    configured: VecSet<Address>,
+    configured: BTreeSet<Address>,
     handler: JoinHandler,
     /// The addresses that this node keeps links to and sends its requests to.
-    linked: VecSet<Address>,
+    linked: BTreeSet<Address>,
     requests: usize,
     leader: Option<Address>,
     /// When a leader last confirmed the membership, or when this client started.
@@ -59,8 +59,8 @@ impl JoinClient {
         host: Arc<dyn Host>,
         transport: PeerTransport,
         (me, address): (Peer, Address),
-        configured: VecSet<Address>,
-        linked: VecSet<Address>,
+        configured: BTreeSet<Address>,
+        linked: BTreeSet<Address>,
         handler: JoinHandler,
         initial_member: bool,
     ) -> Self {
@@ -91,7 +91,7 @@ impl JoinClient {
         if wanted == self.linked {
             return;
         }
-        self.transport.connect_to(&wanted);
+        self.transport.connect_to(&wanted.iter().cloned().collect::<Vec<_>>());
         self.transport
             .disconnect_from(&self.linked.difference(&wanted).cloned().collect::<Vec<_>>());
         self.linked = wanted;
@@ -103,7 +103,7 @@ impl JoinClient {
     ///
     /// Connections to configured addresses are kept while a member is unreachable at its stored
     /// address: the member may have moved to one of them.
-    fn wanted_links(&self) -> VecSet<Address> {
+    fn wanted_links(&self) -> BTreeSet<Address> {
         let mut wanted = self.handler.member_addresses();
         let is_connected = |address: &Address| {
             self.transport.is_connected_to(&Recipient { address: address.clone(), id: None })
@@ -234,7 +234,7 @@ impl JoinClient {
         if named.is_none() && known.is_some() {
             return known;
         }
-        let in_turn = self.linked.get(self.requests / 2 % self.linked.len().max(1));
+        let in_turn = self.linked.iter().nth(self.requests / 2 % self.linked.len().max(1));
         let address = named.or_else(|| in_turn.cloned())?;
         (address != self.address).then_some(Recipient { address, id: None })
     }

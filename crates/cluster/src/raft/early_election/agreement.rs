@@ -1,10 +1,8 @@
 //! Decides when a quorum has lost the leader, without I/O. Link states, reports and times go in; [`ElectionAction`]s
 //! come out.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-
-use catga_core::sorted::VecMap;
 
 use crate::{LogId, NodeId, Vote};
 
@@ -54,7 +52,7 @@ pub(super) struct Agreement {
     leader: Option<FollowedLeader>,
     phase: Phase,
     /// The voters that have lost the leader too, in this round, with their last log id.
-    lost: VecMap<NodeId, Option<LogId>>,
+    lost: BTreeMap<NodeId, Option<LogId>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +70,7 @@ enum Phase {
 
 impl Agreement {
     pub(super) fn new(me: NodeId) -> Self {
-        Self { me, leader: None, phase: Phase::Following, lost: VecMap::new() }
+        Self { me, leader: None, phase: Phase::Following, lost: BTreeMap::new() }
     }
 
     /// Records the leader that the node follows, and whether the link to it is down.

@@ -1,8 +1,8 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_host::BoxFuture;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -41,7 +41,7 @@ pub(crate) async fn watch(
         peers,
         transfer_within,
         start: Now::now(),
-        links: VecMap::new(),
+        links: BTreeMap::new(),
         changes: FuturesUnordered::new(),
         answers: FuturesUnordered::new(),
         agreement: Agreement::new(me),
@@ -84,7 +84,7 @@ struct LinkWatcher {
     transfer_within: Duration,
     start: Now,
     /// The addresses of the other members.
-    links: VecMap<NodeId, Address>,
+    links: BTreeMap<NodeId, Address>,
     changes: FuturesUnordered<BoxFuture<'static, ChangedLink>>,
     answers: FuturesUnordered<BoxFuture<'static, (NodeId, Vote, Option<LeaderLostResponse>)>>,
     agreement: Agreement,
@@ -97,7 +97,7 @@ impl LinkWatcher {
 
     /// Watches the links to the current members.
     fn follow_members(&mut self, metrics: &mut Receiver<RaftServerMetrics<TypeConfig>>) {
-        let members: VecMap<NodeId, Address> = {
+        let members: BTreeMap<NodeId, Address> = {
             let metrics = metrics.borrow_and_update();
             let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.me);
             others.map(|(id, node)| (*id, node.address.as_str().into())).collect()

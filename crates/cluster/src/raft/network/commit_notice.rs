@@ -3,10 +3,10 @@
 //! Such messages are half of all that a busy leader sends. They also make followers apply an entry just when the
 //! leader applies it and runs the next handlers. With the next entries, followers apply it while they wait for a sync.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use openraft::async_runtime::Instant;
 use parking_lot::Mutex;
 
@@ -21,7 +21,7 @@ const CALLER_WAIT: Duration = Duration::from_millis(20);
 
 /// The peers with a forwarded command or a read, which wait until they have applied a commit.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct WaitingPeers(Arc<Mutex<VecMap<NodeId, Now>>>);
+pub(crate) struct WaitingPeers(Arc<Mutex<BTreeMap<NodeId, Now>>>);
 
 impl WaitingPeers {
     /// Notes a request of `peer`, and forgets the peers that no longer wait.

@@ -1,7 +1,6 @@
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-use catga_core::sorted::VecMap;
 use catga_journal::segment::SegmentReader;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
@@ -22,7 +21,7 @@ pub(super) struct Entries {
     cached_bytes: usize,
     cached_max: usize,
     /// The segments by number.
-    segments: VecMap<u64, SegmentReader>,
+    segments: BTreeMap<u64, SegmentReader>,
 }
 
 #[derive(Debug)]

@@ -1,8 +1,8 @@
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::{Files, Host};
 use catga_journal::Delivered;
 use catga_journal::segment::{SegmentError, SegmentWriter, Tail};
@@ -73,7 +73,8 @@ pub(super) async fn recover(
             }
         }
     }
-    let sealed: VecMap<_, _> = used.into_iter().map(|(number, read)| (number, read.last)).collect();
+    let sealed: BTreeMap<_, _> =
+        used.into_iter().map(|(number, read)| (number, read.last)).collect();
     let oldest = sealed.keys().next().copied().unwrap_or(number);
     replay.state.oldest.get_or_insert(oldest);
     replay.entries.add_segment(number, segment.reader().clone());

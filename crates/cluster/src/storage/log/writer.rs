@@ -3,12 +3,12 @@
 
 mod roll;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::{BoxFuture, Files, Host, Open};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::segment::{FrameKind, SegmentError, SegmentWriter};
@@ -94,7 +94,7 @@ pub(super) struct LogWriter {
     /// The [reserve] is complete.
     pub(super) is_reserved: bool,
     /// The last index in each sealed segment.
-    pub(super) sealed: VecMap<u64, Option<u64>>,
+    pub(super) sealed: BTreeMap<u64, Option<u64>>,
     /// The last index in the current segment.
     pub(super) last: Option<u64>,
     /// When the existence of the file was last checked.

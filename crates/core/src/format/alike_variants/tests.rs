@@ -136,7 +136,7 @@ fn the_enum_is_found_within_other_types() {
 #[test]
 fn a_uuid_takes_as_few_places_as_a_text() {
     fn places<T: DeserializeOwned>() -> usize {
-        let mut search = Search { read: read::<T>, seen: VecSet::new(), places: 0 };
+        let mut search = Search { read: read::<T>, seen: BTreeSet::new(), places: 0 };
         assert_eq!(search.explore(Sample::HOLE, 0), None);
         search.places
     }

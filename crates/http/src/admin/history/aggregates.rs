@@ -1,7 +1,7 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Aggregate, Fault, StreamName};
 use catga_host::BoxFuture;
 use catga_monitor::ScanBudget;
@@ -14,7 +14,7 @@ use super::origins::Origins;
 
 /// The aggregates whose states operators may see, by category.
 #[derive(Default)]
-pub(crate) struct Aggregates(VecMap<&'static str, Box<dyn StateReader>>);
+pub(crate) struct Aggregates(BTreeMap<&'static str, Box<dyn StateReader>>);
 
 impl Aggregates {
     pub(crate) fn add<A: Aggregate + Serialize>(&mut self) {

@@ -1,7 +1,8 @@
 //! Lists sagas, and groups them by cause.
 
+use std::collections::BTreeMap;
+
 use catga_core::Fault;
-use catga_core::sorted::VecMap;
 use catga_runtime::{
     Node, SagaCount, SagaFilter, SagaGroups, SagaScope, SagaState, SagasSeen, SearchText,
 };
@@ -88,7 +89,7 @@ struct CountOfCode {
 
 impl From<SagaGroups> for Counts {
     fn from(all: SagaGroups) -> Self {
-        let mut by_code = VecMap::<_, u64>::new();
+        let mut by_code = BTreeMap::<_, u64>::new();
         for group in all.groups {
             *by_code.entry((group.command, group.state, group.code)).or_default() += group.count;
         }

@@ -1,7 +1,8 @@
 //! The error responses of operations, with the codes of their rejections.
 
+use std::collections::BTreeSet;
+
 use catga_core::FaultCode;
-use catga_core::sorted::VecSet;
 use serde_json::Value;
 
 use super::Document;
@@ -55,7 +56,7 @@ impl Document<'_> {
             (has_callers && !policy.is_anonymous) || policy.audience() == Audience::Operators;
         let is_limited = has_callers || policy.rate.is_some() || self.access.rates.all.is_some();
         let has_total = self.access.rates.total.is_some() && policy.audience().has_total_limits();
-        let mut statuses: VecSet<_> = ALWAYS.iter().chain(own).copied().collect();
+        let mut statuses: BTreeSet<_> = ALWAYS.iter().chain(own).copied().collect();
         statuses.extend([401, 403].into_iter().filter(|_| is_guarded));
         statuses.extend((is_limited || has_total).then_some(429));
         statuses.extend(rejections.unwrap_or_default().iter().map(|(_, kind)| kind.status()));
@@ -83,7 +84,7 @@ impl Document<'_> {
 
     fn problem_with(&self, status: u16, rejections: Rejections) -> Value {
         let own = rejections.unwrap_or_default().iter().filter(|(_, kind)| kind.status() == status);
-        let own: VecSet<_> = own.map(|(code, _)| *code).collect();
+        let own: BTreeSet<_> = own.map(|(code, _)| *code).collect();
         let has_invalid_fields = status == 422 && self.invalid_status == 422;
         let mut description = meaning(status).to_owned();
         if has_invalid_fields {

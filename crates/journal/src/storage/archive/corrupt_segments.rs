@@ -1,8 +1,8 @@
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 /// The segments found corrupt, to be repaired. It outlives the archive, since a repair returns a
@@ -10,7 +10,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug, Default)]
 pub(crate) struct CorruptSegments {
     /// By first offset, with the error once the scrub has confirmed it.
-    segments: Mutex<VecMap<u64, Option<String>>>,
+    segments: Mutex<BTreeMap<u64, Option<String>>>,
     noticed: Notify,
 }
 
@@ -35,7 +35,7 @@ impl CorruptSegments {
 
     /// The errors that the scrub has confirmed. Each names its file.
     pub(crate) fn confirmed(&self) -> Vec<String> {
-        self.segments.lock().values().flatten().cloned().gather()
+        self.segments.lock().values().flatten().cloned().collect::<Vec<_>>()
     }
 
     /// Marks the segment with the first offset `first` as repaired.
@@ -44,7 +44,7 @@ impl CorruptSegments {
     }
 
     /// The first offsets of the corrupt segments.
-    pub(crate) fn segments(&self) -> VecSet<u64> {
+    pub(crate) fn segments(&self) -> BTreeSet<u64> {
         self.segments.lock().keys().copied().collect()
     }
 

@@ -5,7 +5,6 @@
 use bytes::{Buf, Bytes};
 
 use super::sealed::SealedSegment;
-use crate::gather::Gather;
 use crate::storage::numbers;
 
 /// The segments of an archive, as a checkpoint records them.
@@ -57,7 +56,7 @@ impl ArchiveManifest {
                 .next_if(|line| matches!(line, [own, 1..=u64::MAX, 0, 0] if *own == first));
             SealedSegment { first, last, length, hash, generation: own.map_or(0, |line| line[1]) }
         });
-        let manifest = Self { sealed: sealed.gather(), tail };
+        let manifest = Self { sealed: sealed.collect::<Vec<_>>(), tail };
         (compacted.next().is_none() && manifest.is_dense()).then_some(manifest)
     }
 

@@ -13,7 +13,6 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::ArchiveOptions;
 use super::block::{BLOCK_BYTES, Block, BlockHead};
-use crate::gather::Gather;
 use crate::storage::segment::{FileKind, Frame, SegmentError, SegmentReader, remove_if_found};
 
 const EXTENSION: &str = ".history";
@@ -170,7 +169,7 @@ impl SegmentDir {
     /// All segments in the directory.
     pub(super) fn segments(&self) -> io::Result<Vec<SegmentName>> {
         let names = self.files.list(&self.path)?;
-        Ok(names.iter().filter_map(|name| SegmentName::parse(name)).gather())
+        Ok(names.iter().filter_map(|name| SegmentName::parse(name)).collect::<Vec<_>>())
     }
 
     /// Drops what is cached of a segment, since another file may get the same name.

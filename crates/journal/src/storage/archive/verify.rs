@@ -1,17 +1,15 @@
 //! Verifies every byte of the segments in a directory, for tools.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted;
-use catga_core::sorted::VecMap;
 use catga_host::Files;
 
 use super::segment_dir::{SegmentDir, SegmentName};
 use super::segment_verifier::SegmentVerifier;
 use super::{ArchiveManifest, ArchiveOptions, SealedSegment};
-use crate::gather::Gather;
 use crate::storage::plural::counted_noun;
 use crate::storage::segment::SegmentError;
 
@@ -19,7 +17,7 @@ use crate::storage::segment::SegmentError;
 #[derive(Debug)]
 pub(crate) struct ReferencedSegments {
     dir: SegmentDir,
-    segments: VecMap<SegmentName, Vec<SegmentReference>>,
+    segments: BTreeMap<SegmentName, Vec<SegmentReference>>,
 }
 
 /// One checkpoint's reference to a segment.
@@ -33,7 +31,7 @@ struct SegmentReference {
 impl ReferencedSegments {
     pub(crate) fn new(files: Arc<dyn Files>, dir: PathBuf) -> Self {
         let dir = SegmentDir::new(files, dir, ArchiveOptions::default());
-        Self { dir, segments: VecMap::new() }
+        Self { dir, segments: BTreeMap::new() }
     }
 
     /// Adds the segments of a checkpoint's archive manifest. Returns the offset of the last record,
@@ -55,13 +53,13 @@ impl ReferencedSegments {
     /// Reads each segment that is in the directory or in a manifest, and describes its contents or
     /// the error.
     pub(crate) fn verify(&self) -> Vec<(PathBuf, Result<String, SegmentError>)> {
-        let mut names = self.segments.keys().copied().gather();
+        let mut names = self.segments.keys().copied().collect::<Vec<_>>();
         // If the directory cannot be listed, opening the files reports the error.
         names.extend(self.dir.segments().unwrap_or_default());
-        sorted::sort(&mut names);
+        names.sort();
         names.dedup();
         let report = |name| (self.dir.path(name), self.segment(name));
-        names.into_iter().map(report).gather()
+        names.into_iter().map(report).collect::<Vec<_>>()
     }
 
     fn segment(&self, name: SegmentName) -> Result<String, SegmentError> {
@@ -69,7 +67,7 @@ impl ReferencedSegments {
             return Ok("not part of any checkpoint".to_owned());
         };
         let mut references = references.clone();
-        sorted::sort_by_key(&mut references, |reference| reference.last);
+        references.sort_by_key(|reference| reference.last);
         let (reader, first) = (self.dir.open(name)?, name.first);
         let mut scan = reader.scan();
         let mut verifier = SegmentVerifier::new(first);

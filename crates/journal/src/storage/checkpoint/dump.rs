@@ -10,7 +10,6 @@ use catga_host::Files;
 use super::format::Checkpoint;
 use super::storage_fault;
 use super::store::CheckpointStore;
-use crate::gather::Gather;
 use crate::storage::archive::Archive;
 use crate::storage::heads::{Heads, MarkLookups};
 use crate::storage::record::{Record, StreamLink};
@@ -135,7 +134,7 @@ impl LogReplay {
                 let own = versions.by_ref().take(effect.events.len());
                 let place =
                     |version: &u64| StreamLink { version: *version, previous: Offset::ZERO };
-                let links = own.map(place).gather();
+                let links = own.map(place).collect::<Vec<_>>();
                 effect.strip_metadata(entry.engine);
                 counted.push((*offset, Record::new(effect, links)));
             }
@@ -156,6 +155,6 @@ pub(crate) fn dumped(record: Record, position: Position) -> DumpedEffect {
             record.effect.answer.clone()
         },
         metadata: record.effect.metadata.clone(),
-        events: record.events(position).gather(),
+        events: record.events(position).collect::<Vec<_>>(),
     }
 }

@@ -5,11 +5,11 @@
 //! be replaced by a file that starts with the same records, which is why a tail is opened by its
 //! records and not by its length.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_host::Open;
 
 use super::DurableState;
@@ -24,8 +24,8 @@ use crate::storage::segment::{AtPath, SegmentError, replace_first};
 /// The pieces that were installed already, by piece name.
 #[derive(Debug, Default)]
 pub(crate) struct InstalledPieces {
-    tables: VecMap<String, TableName>,
-    segments: VecMap<String, u64>,
+    tables: BTreeMap<String, TableName>,
+    segments: BTreeMap<String, u64>,
 }
 
 impl Staging {

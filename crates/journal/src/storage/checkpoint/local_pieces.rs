@@ -1,7 +1,6 @@
 use super::DurableState;
 use super::manifest::{Manifest, Piece};
 use super::store::CheckpointStore;
-use crate::gather::Gather;
 use crate::storage::archive::{SealedSegment, TailState};
 use crate::storage::index::TableFingerprint;
 
@@ -30,7 +29,11 @@ impl LocalPieces {
             manifest.tables.iter().any(|table| own.has_same_contents(table))
         };
         let tables = checkpoints.pin(durable.index.fingerprints(), &wanted);
-        let sealed = segments.sealed.into_iter().filter(|sealed| is_intact(&sealed.first)).gather();
+        let sealed = segments
+            .sealed
+            .into_iter()
+            .filter(|sealed| is_intact(&sealed.first))
+            .collect::<Vec<_>>();
         Self { sealed, tail, tables }
     }
 

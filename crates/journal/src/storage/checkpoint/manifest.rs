@@ -9,7 +9,6 @@ use catga_core::{Offset, payload_hash};
 
 use super::DurableState;
 use crate::LogIndex;
-use crate::gather::Gather;
 use crate::storage::archive::{self, SealedSegment, TailState};
 use crate::storage::index::{TableFingerprint, TableName};
 use crate::storage::numbers;
@@ -136,7 +135,8 @@ impl Manifest {
     /// The numbered pieces. Those that change least come first, so that a newer manifest
     /// invalidates as little received data as possible.
     pub(crate) fn pieces(&self) -> Vec<Piece> {
-        let mut pieces = self.archive.sealed.iter().map(|it| Piece::Sealed(*it)).gather();
+        let mut pieces =
+            self.archive.sealed.iter().map(|it| Piece::Sealed(*it)).collect::<Vec<_>>();
         self.tables.iter().rev().for_each(|table| pieces.push(Piece::Table(*table)));
         if self.archive.tail.end > 0 {
             pieces.push(Piece::Tail(self.archive.tail));
@@ -178,7 +178,7 @@ impl Manifest {
             length: bytes.get_u64_le(),
             hash: bytes.get_u64_le(),
         };
-        let tables = (0..count).map(table).gather();
+        let tables = (0..count).map(table).collect::<Vec<_>>();
         let archive = archive::ArchiveManifest::decode(bytes)?;
         let index = LogIndex { term, index };
         let engine = EngineFingerprint { length, hash };

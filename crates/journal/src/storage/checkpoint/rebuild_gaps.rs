@@ -12,7 +12,6 @@ use catga_host::{BoxFuture, Files};
 use super::replacement::ReplacementSegment;
 use super::storage_fault;
 use super::store::CheckpointStore;
-use crate::gather::Gather;
 use crate::storage::archive::SegmentName;
 use crate::{HistorySegment, Incoming, PieceOffset};
 
@@ -47,7 +46,7 @@ impl RebuildGap {
             let (checkpoints, name) = (checkpoints.clone(), archive.name_of(first));
             Some(Self { checkpoints, name, segment: archive.segment(first)? })
         };
-        corrupt.into_iter().filter_map(gap).gather()
+        corrupt.into_iter().filter_map(gap).collect::<Vec<_>>()
     }
 
     /// The segment to request from another node.

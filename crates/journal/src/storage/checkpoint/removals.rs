@@ -1,9 +1,9 @@
 //! Remembers the directories whose old files cannot be removed. They fill the disk, and may hold forgotten events.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use catga_core::Timestamp;
-use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -17,7 +17,7 @@ const BACKUPS_SHOWN_MS: u64 = 48 * 60 * 60 * 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Removals {
     /// The failures in a row, by directory.
-    failing: Mutex<VecMap<PathBuf, Failures>>,
+    failing: Mutex<BTreeMap<PathBuf, Failures>>,
     /// Notified after a failure in the journal's own directory.
     pub(crate) failed: Notify,
 }

@@ -1,7 +1,7 @@
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::sorted::VecSet;
 use catga_host::{Files, Open};
 use parking_lot::Mutex;
 
@@ -29,7 +29,7 @@ pub(crate) struct Staging {
 #[derive(Debug, Default)]
 struct StagedPieces {
     /// The complete pieces that this process has verified.
-    names: VecSet<String>,
+    names: BTreeSet<String>,
     /// The log index of the newest snapshot that was offered to this process.
     offered: Option<LogIndex>,
 }

@@ -4,7 +4,6 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_core::Offset;
-use catga_core::sorted;
 use catga_host::{Files, Open};
 use parking_lot::Mutex;
 
@@ -13,7 +12,6 @@ use super::format::Checkpoint;
 use super::manifest::Manifest;
 use super::removals::Removals;
 use crate::LogIndex;
-use crate::gather::Gather;
 use crate::storage::archive::{
     Archive, ArchiveManifest, ArchiveOptions, CorruptSegments, SegmentName,
 };
@@ -338,7 +336,7 @@ impl CheckpointStore {
             let is_gone = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
             wanted(table) && !self.files.open(&path, Open::Read).is_err_and(is_gone)
         });
-        sorted::sort_by_key(&mut pinned, |table| table.name);
+        pinned.sort_by_key(|table| table.name);
         pinned.dedup();
         pinned.clone()
     }
@@ -383,6 +381,6 @@ impl CheckpointStore {
     pub(super) fn newest_first(&self) -> Result<Vec<PathBuf>, SegmentError> {
         let names = list_if_found(&*self.files, &self.dir).at(&self.dir)?;
         let own = names.iter().filter(|name| name.ends_with(EXTENSION) && !name.starts_with('.'));
-        Ok(own.rev().map(|name| self.dir.join(name)).gather())
+        Ok(own.rev().map(|name| self.dir.join(name)).collect::<Vec<_>>())
     }
 }

@@ -4,10 +4,9 @@
 //! its events.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, StreamName};
 use parking_lot::Mutex;
 
@@ -26,7 +25,7 @@ pub(super) struct WideRecords(Mutex<Kept>);
 
 #[derive(Debug, Default)]
 struct Kept {
-    by_offset: VecMap<Offset, Arc<SharedRecord>>,
+    by_offset: BTreeMap<Offset, Arc<SharedRecord>>,
     /// Oldest first, each with its estimated memory.
     order: VecDeque<(Offset, usize)>,
     bytes: usize,

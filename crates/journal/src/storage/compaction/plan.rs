@@ -10,7 +10,6 @@ use bytes::Bytes;
 use zstd::stream::{Decoder, Encoder};
 
 use super::{Fate, Removal};
-use crate::gather::Gather;
 use crate::storage::record::Record;
 
 /// Its window has 512 KiB, which bounds the memory for a plan of any length.
@@ -36,7 +35,7 @@ impl PlanWriter {
     pub(crate) fn push(&mut self, removal: &Removal) -> io::Result<()> {
         match self {
             Self::Fates(stream) => {
-                stream.write_all(&removal.fates().map(|fate| fate as u8).gather())?
+                stream.write_all(&removal.fates().map(|fate| fate as u8).collect::<Vec<_>>())?
             }
             Self::Bits { bytes, count } => {
                 for fate in removal.fates() {
@@ -83,8 +82,8 @@ impl PlanReader {
         let mut fate = || self.fates.next().unwrap_or_default();
         Removal {
             answer: fate(),
-            events: (0..record.original_events()).map(|_| fate()).gather(),
-            writes: (0..writes).map(|_| fate()).gather(),
+            events: (0..record.original_events()).map(|_| fate()).collect::<Vec<_>>(),
+            writes: (0..writes).map(|_| fate()).collect::<Vec<_>>(),
         }
     }
 }

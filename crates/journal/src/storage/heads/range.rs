@@ -1,6 +1,6 @@
 //! Reads records in the order of their keys, from all layers of the heads.
 
-use catga_core::{StreamName, sorted};
+use catga_core::StreamName;
 use catga_engine::{RecordHead, State};
 
 use super::format::{RECORD, decode_record, key};
@@ -43,7 +43,7 @@ impl RecordRange<'_> {
             older.newest_first().for_each(|memtable| self.add_memtable(memtable));
             self.add_index(&older.index)?;
             // The sort is stable, so the newest of equal keys comes first.
-            sorted::sort_by(&mut self.changes, |(one, _), (other, _)| one.cmp(other));
+            self.changes.sort_by(|(one, _), (other, _)| one.cmp(other));
             self.changes.dedup_by(|older, newest| older.0 == newest.0);
         }
         let live = self.changes.iter().filter(|(_, head)| head.is_some()).count();

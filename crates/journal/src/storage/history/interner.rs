@@ -1,13 +1,12 @@
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-use catga_core::sorted::VecMap;
 
 /// Numbers the names of event types. A number is smaller than a shared name, and has no count that the applier and
 /// the readers would both write.
 #[derive(Debug, Default)]
 pub(super) struct Interner {
     names: Vec<Arc<str>>,
-    numbers: VecMap<Arc<str>, NameNumber>,
+    numbers: BTreeMap<Arc<str>, NameNumber>,
     /// A run of equal names needs no lookup.
     last: NameNumber,
 }

@@ -8,7 +8,6 @@ use super::builder::TableBuilder;
 use super::older::OlderTables;
 use super::table::{BLOCK, Table};
 use super::table_dir::TableDir;
-use crate::gather::Gather;
 use crate::storage::segment::{Scan, SegmentError};
 
 /// An incremental merge of several tables into one.
@@ -34,7 +33,7 @@ struct TableCursor {
 impl Merge {
     /// Starts to merge `inputs`, which are adjacent in age, newest first.
     pub(super) fn start(dir: &TableDir, inputs: &[Arc<Table>]) -> Result<Self, SegmentError> {
-        let cursors = inputs.iter().map(TableCursor::open).try_gather()?;
+        let cursors = inputs.iter().map(TableCursor::open).collect::<Result<Vec<_>, _>>()?;
         let keys = inputs.iter().map(|table| table.footer.count).sum();
         let output = TableBuilder::create(dir, keys)?;
         Ok(Self { inputs: inputs.to_vec(), cursors, output })

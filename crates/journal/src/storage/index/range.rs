@@ -3,7 +3,6 @@ use bytes::Bytes;
 use super::table::Table;
 use super::{Index, KeyChange, block};
 use crate::PAGE_BYTES;
-use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 /// The first changes that one table has in a range of keys.
@@ -27,7 +26,7 @@ impl Index {
         limit: usize,
     ) -> Result<Vec<TableRange>, SegmentError> {
         let ranges = self.tables.iter().map(|table| table.range(prefix, from, limit));
-        ranges.try_gather().inspect_err(|error| _ = self.report(error))
+        ranges.collect::<Result<Vec<_>, _>>().inspect_err(|error| _ = self.report(error))
     }
 }
 

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::sorted;
 use catga_host::Files;
 
 use super::table::{BLOCK, FILTER, FOOTER, TRAILER, Table};
@@ -26,7 +25,7 @@ pub(crate) fn verify(
     };
     let mut reports = Vec::new();
     let mut names = tables.to_vec();
-    sorted::sort(&mut names);
+    names.sort();
     names.dedup();
     for name in &names {
         reports.push((dir.path(*name), table(&dir, *name)));

@@ -5,11 +5,10 @@
 //! each that is set if it is removed, lowest bit first.
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{AttemptId, Offset, Tag, sorted};
+use catga_core::{AttemptId, Offset, Tag};
 use catga_engine::{Metadata, RecordedAnswer};
 
 use super::Record;
-use crate::gather::Gather;
 use crate::storage::compaction::{Fate, Removal};
 use crate::storage::partition::partition_point;
 
@@ -97,7 +96,7 @@ impl RemovedParts {
 fn decode_writes(bytes: &mut dyn Buf) -> Option<Vec<bool>> {
     let count = bytes.try_get_u32_le().ok()? as usize;
     let bits = bytes.chunk().get(..count.div_ceil(8))?;
-    let writes = (0..count).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).gather();
+    let writes = (0..count).map(|at| bits[at / 8] >> (at % 8) & 1 == 1).collect::<Vec<_>>();
     bytes.advance(count.div_ceil(8));
     writes.contains(&true).then_some(writes)
 }
@@ -155,8 +154,8 @@ impl Record {
             self.effect.events.push(event);
             self.links.push(link);
         }
-        sorted::sort(&mut self.removed.events);
-        sorted::sort(&mut self.removed.tags);
+        self.removed.events.sort();
+        self.removed.tags.sort();
         self.removed.tags.dedup();
     }
 

@@ -9,7 +9,6 @@ use catga_engine::Effect;
 
 use super::summary::{Block, Summary, filter_of, put_filter, take_filter};
 use crate::EffectSearch;
-use crate::gather::Gather;
 use crate::storage::index::bloom_filter::Filter;
 
 /// One id in 2,000 is a false positive. A search has many ids, and each of them can be one.
@@ -55,7 +54,7 @@ impl Block for Causes {
 impl Summary<Causes> {
     /// Takes the blocks without a match out of `search`, from the one with its next effect on.
     pub(super) fn narrow(&self, search: &mut EffectSearch) {
-        let hashes = |ids: &BTreeSet<MessageId>| ids.iter().copied().map(hash).gather();
+        let hashes = |ids: &BTreeSet<MessageId>| ids.iter().copied().map(hash).collect::<Vec<_>>();
         let (ids, causes) = (hashes(&search.ids), hashes(&search.causes));
         let has_none = |(_, block): &&(u64, Causes)| {
             !ids.iter().any(|id| block.ids.may_contain(*id))

@@ -1,6 +1,7 @@
 //! Places sagas, their steps and their compensations by the events in their streams.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{RecordedEvent, StreamName};
 use catga_runtime::{DecodedSagaEvent, SagaName, Trails};
 use serde_json::Value;
@@ -75,7 +76,7 @@ impl Placement<'_> {
         let cause = named(CauseKind::Saga, &name.command, CauseState::Open);
         let (saga, began) = (Some(NamedSaga::from(name)), Some(first.meta.at.to_string()));
         let saga = self.push(step.or(starter), Cause { saga, began, ..cause });
-        let run = Run { saga, plans: VecMap::new(), steps: VecMap::new() };
+        let run = Run { saga, plans: BTreeMap::new(), steps: BTreeMap::new() };
         self.sagas.insert(first.meta.stream.clone(), run);
     }
 

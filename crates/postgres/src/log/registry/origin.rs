@@ -4,7 +4,8 @@
 //! The upper half of the column `renewals` is a *mark* of the table and the server. A further column would need the
 //! owner of the table and a lock that waits for each `pg_dump`, and would vanish with the restore of an older dump.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_tape::Address;
 
 use super::Registration;
@@ -46,7 +47,7 @@ impl Origin {
 #[derive(Debug, Default)]
 pub(super) struct UnmarkedRows {
     /// Those of the last listing; none before the first.
-    last: Option<VecMap<Address, Sighting>>,
+    last: Option<BTreeMap<Address, Sighting>>,
 }
 
 #[derive(Debug)]
@@ -58,7 +59,7 @@ struct Sighting {
 impl UnmarkedRows {
     /// Returns the registrations of a listing that were written here.
     pub(super) fn keep_proven(&mut self, rows: Vec<(Registration, Origin)>) -> Vec<Registration> {
-        let mut sightings = VecMap::default();
+        let mut sightings = BTreeMap::default();
         let mut proven = Vec::new();
         for (registration, origin) in rows {
             let is_proven = match origin {

@@ -4,7 +4,8 @@
 //! erases the people whom the original erased, and moves the cursor, which records how far the copying has come. The
 //! translation stops at an event that this release cannot decode, so that such an event does not enter the journal.
 
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{
     Boundary, Context, EventMeta, Fault, FaultCode, NewEvent, Position, RecordedEvent, StreamName,
     Tag, Timestamp,
@@ -42,9 +43,9 @@ struct Translation<'a> {
     commands: &'a Commands,
     /// The version in this journal of each stream that has a boundary (see `is_boundary`) in this page. It includes the
     /// events translated so far.
-    versions: VecMap<StreamName, u64>,
+    versions: BTreeMap<StreamName, u64>,
     /// The people whom an earlier effect of the page erases.
-    erased: VecSet<String>,
+    erased: BTreeSet<String>,
 }
 
 /// Translates the effects of `page` in order, until one of them fails.
@@ -54,7 +55,7 @@ pub(super) async fn of_page(
     page: Page,
 ) -> Result<TranslatedPage, Fault> {
     let mut translation =
-        Translation { copier, commands, versions: VecMap::new(), erased: VecSet::new() };
+        Translation { copier, commands, versions: BTreeMap::new(), erased: BTreeSet::new() };
     // Look up the local version of each stream that has a boundary in this page. A boundary is recorded with its
     // version in this journal, which may differ from its version in the source.
     for event in page.effects.iter().flat_map(|effect| &effect.events) {

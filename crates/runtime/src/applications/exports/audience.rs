@@ -9,10 +9,10 @@
 
 mod builtin_queries;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_calls::{CallRequest, CallResponse};
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Outcome};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
@@ -32,18 +32,16 @@ use crate::calls::{CallCounts, CallSpan, Calls, check_resumed, description};
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;
 
-const LOG_TARGET: &str = "catga_runtime::node::applications::audience";
-
 /// One export of a running node: a group of callers, and what they may use.
 pub(super) struct Audience {
     /// The identity of the export's transport; `None` for HTTP.
     pub(super) medium: Option<String>,
     /// The names of the calling applications. The value is true if the caller is trusted to name the user of a call.
-    pub(super) callers: VecMap<String, bool>,
+    pub(super) callers: BTreeMap<String, bool>,
     /// The counts of calls, by caller.
-    pub(super) counts: VecMap<String, CallCounts>,
+    pub(super) counts: BTreeMap<String, CallCounts>,
     /// The exported commands and queries, by name.
-    messages: VecMap<&'static str, ExportedMessage>,
+    messages: BTreeMap<&'static str, ExportedMessage>,
     /// Serves the exported events.
     source: Source,
     /// If this application began as a module of another one, tells that application which events are read and recorded
@@ -207,7 +205,7 @@ fn withhold_text(fault: &mut Fault, message: &str, correlation_id: Option<&str>)
         fault.code(),
         Denied | InvalidMessage | NoHandler | NotFound | PayloadMismatch | WrongState
     ) {
-        tracing::warn!(target: LOG_TARGET, message, fault = %FaultTexts::Withheld.logged(fault), correlation_id, "a call has failed");
+        tracing::warn!(message, fault = %FaultTexts::Withheld.logged(fault), correlation_id, "a call has failed");
         let text = "the callee has personal data, and withholds the text; see its log";
         *fault = Fault::new(fault.code(), text).with_outcome(fault.outcome());
     }

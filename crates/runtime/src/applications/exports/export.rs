@@ -1,9 +1,9 @@
 //! Defines [`Export`], by which a program declares what other applications may use, and checks that declaration.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application, check_message};
-use catga_core::sorted::VecMap;
 use catga_core::{DeclaredContract, Request, RequestVisitor};
 
 use super::exported::ExportedMessage;
@@ -38,7 +38,7 @@ pub struct Export {
     pub(crate) messages: Messages,
     pub(crate) events: EventTypes,
     /// The names of the calling applications. The value is true if the caller is trusted to name the user of a call.
-    pub(crate) callers: VecMap<String, bool>,
+    pub(crate) callers: BTreeMap<String, bool>,
     /// True if the callers may decrypt personal data and copy erasures.
     pub(super) has_people: bool,
     /// `None` if the export is served over HTTP.

@@ -35,8 +35,6 @@ use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
 use crate::node::call::limited;
 
-const LOG_TARGET: &str = "catga_runtime::node::applications::exported";
-
 /// The signature of [`dispatch`], without the type of the message.
 type DispatchFn = for<'a> fn(
     &'a NodeInner,
@@ -206,7 +204,7 @@ impl ExportedMessage {
         // The caller does not get the text of an internal fault, so only this log has it.
         if fault.status() == 500 {
             let correlation_id = headers.context.correlation.as_deref();
-            tracing::warn!(target: LOG_TARGET, message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), correlation_id, "a call failed");
+            tracing::warn!(message = self.message.name, fault = %node.context.error_texts.in_logs().logged(&fault), correlation_id, "a call failed");
         }
         // Always set `postponed`, if only to zero. Its presence tells the caller that the fault comes from the handler,
         // and does not mean that this application is down.

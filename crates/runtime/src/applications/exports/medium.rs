@@ -25,8 +25,6 @@ use crate::calls::answer::CallAnswer;
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;
 
-const LOG_TARGET: &str = "catga_runtime::node::applications::server";
-
 /// Handles the requests that arrive on one transport, or over HTTP.
 pub(super) struct Medium {
     /// Weak, so that a transport does not keep the node alive.
@@ -113,7 +111,7 @@ impl Medium {
                 return;
             };
             let response = response.unwrap_or_else(|panic| {
-                tracing::error!(target: LOG_TARGET, caller, panic, "decoding or encoding a call has panicked");
+                tracing::error!(caller, panic, "decoding or encoding a call has panicked");
                 Err(Fault::new(FaultCode::Panicked, "the request was not completed")
                     .with_outcome(Outcome::Unknown))
             });

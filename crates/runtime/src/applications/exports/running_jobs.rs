@@ -4,9 +4,8 @@
 //! the number of running handlers, and may miss their failures. This module does the limiting, and keeps each missed
 //! failure for the next request of its job.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Outcome};
 use parking_lot::Mutex;
 
@@ -14,8 +13,6 @@ use crate::base::context::NodeContext;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::calls::answer::CallAnswer;
 use crate::scheduler::NO_TIME_LIMIT;
-
-const LOG_TARGET: &str = "catga_runtime::node::applications::running_jobs";
 
 /// At most this many handlers without a `Tx` run for jobs at once. It is half of `IN_FLIGHT_MAX`, the node's limit on
 /// concurrent requests.
@@ -33,14 +30,14 @@ struct State {
     /// The keys of the running jobs whose handlers take no `Tx`.
     running: BTreeSet<String>,
     /// For each command, how many of the `running` jobs are sends.
-    sends: VecMap<&'static str, usize>,
+    sends: BTreeMap<&'static str, usize>,
     /// Oldest first.
     failures: VecDeque<LateFailure>,
     /// The jobs that crashed the process repeatedly before this start, by key. The supervisor refuses such a job only
     /// once, so this map remembers to refuse its later requests too.
-    crashed: VecMap<String, Interrupted>,
+    crashed: BTreeMap<String, Interrupted>,
     /// For each command, the handle by which the supervisor watches its handler.
-    works: VecMap<&'static str, Work>,
+    works: BTreeMap<&'static str, Work>,
 }
 
 /// The failure of an attempt that ended after the caller had stopped waiting.
@@ -108,11 +105,11 @@ impl RunningJobs {
 
         attempted.map_err(|why| match why {
             Interrupted::Crashed(_) => {
-                tracing::error!(target: LOG_TARGET, command, "a job of another application is refused: {why}");
+                tracing::error!(command, "a job of another application is refused: {why}");
                 refused(self.0.lock().crashed.entry(key.to_owned()).or_insert(why))
             }
             _ => {
-                tracing::error!(target: LOG_TARGET, command, "a job of another application has failed: {why}");
+                tracing::error!(command, "a job of another application has failed: {why}");
                 Fault::new(FaultCode::Panicked, "the request was not completed")
                     .with_outcome(Outcome::Unknown)
             }

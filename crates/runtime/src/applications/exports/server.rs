@@ -20,7 +20,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_calls::CallTransport;
 use catga_core::Offset;
-use catga_core::sorted::sort_by_key;
 use catga_host::{Host, Task, join_all, timeout};
 use catga_journal::Watermark;
 use futures_util::{FutureExt, TryFutureExt};
@@ -82,7 +81,7 @@ impl ExportServer {
     pub(crate) fn new(exports: Vec<Export>, shard: Option<&Arc<OwnShard>>) -> Self {
         let mut transports: Vec<_> =
             exports.iter().filter_map(|export| export.transport.clone()).collect();
-        sort_by_key(&mut transports, |transport| transport.identity());
+        transports.sort_by_key(|transport| transport.identity());
         transports.dedup_by_key(|transport| transport.identity());
 
         let audiences = exports.into_iter().map(|export| Audience::new(export, shard.cloned()));

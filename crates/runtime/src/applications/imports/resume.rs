@@ -17,8 +17,6 @@ use crate::command::commit::Writes;
 use crate::sagas::LostStep;
 use crate::scheduler::conflicts::Conflicts;
 
-const LOG_TARGET: &str = "catga_runtime::node::applications::import_handle";
-
 /// The work that this application or an imported one has lost, for example by a restore. Direct calls are not listed,
 /// since they leave no record in the caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -99,6 +97,6 @@ pub(super) async fn resume(import: &CheckedImport, calls: &Calls) -> Result<Lost
 
     let application = &import.link.application;
     let steps = lost.steps.len();
-    tracing::info!(target: LOG_TARGET, application, steps, lost.copied_effects, "resumed an import");
+    tracing::info!(application, steps, lost.copied_effects, "resumed an import");
     Ok(lost)
 }

@@ -5,8 +5,9 @@
 //! the move, so the view looks sound although it gets no new ones. The monolith therefore asks the new application
 //! which events that application reads and records, and compares those with its own.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset};
 use catga_journal::Filter;
 use serde::{Deserialize, Serialize};
@@ -45,7 +46,7 @@ struct Scanned {
     /// The offset after which the next scan goes on.
     upto: Offset,
     /// The names of the events that were found.
-    names: VecSet<String>,
+    names: BTreeSet<String>,
 }
 
 impl EventWatch {
@@ -113,8 +114,11 @@ impl EventWatch {
         }
 
         let read = calls.links.uncopied_events(&calls.commands);
-        let read: VecSet<_> = read.into_iter().map(str::to_owned).collect();
-        Ok(EventUse { read: read.to_vec(), recorded: scanned.names.to_vec() })
+        let read: BTreeSet<_> = read.into_iter().map(str::to_owned).collect();
+        Ok(EventUse {
+            read: Vec::from_iter(read),
+            recorded: scanned.names.iter().cloned().collect(),
+        })
     }
 }
 

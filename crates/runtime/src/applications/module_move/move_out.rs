@@ -22,8 +22,6 @@ use crate::scheduler::listing::ScannedRecord;
 use crate::scheduler::restore::{HANDED_OVER, Move};
 use crate::{BackupError, Backups};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::hand_over";
-
 /// Moves a module to the application that `link` leads to (the *callee*), through a backup that is written to
 /// `destination`.
 ///
@@ -94,7 +92,7 @@ pub(crate) fn move_out<'a>(
         let (sagas, sends) =
             jobs.change(scheduler, &OpenJob::is_marked, Move::End(application)).await?;
         rehearse_again(scheduler).await;
-        tracing::info!(target: LOG_TARGET, application, sagas, sends, backup = backup.number, "handed a module over");
+        tracing::info!(application, sagas, sends, backup = backup.number, "handed a module over");
 
         let named_sends_left = jobs.named_sends_to(scheduler, application);
         Ok(HandedOver { backup, sagas, sends, named_sends_left })

@@ -37,8 +37,6 @@ use crate::command::handled;
 use crate::command::stored::{FORMAT_OF_OWN_IDS, encode, encode_as, read};
 use crate::scheduler::conflicts::Conflicts;
 
-const LOG_TARGET: &str = "catga_runtime::node::shards::identity";
-
 /// How long a shard waits at its first start for shard 0 to answer.
 const FIRST_SHARD_WAIT: Duration = Duration::from_mins(1);
 
@@ -198,7 +196,7 @@ async fn confirm_with_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(),
     let first = &shard.shards.applications()[0];
     let link = calls.links.get(first).map_err(Fault::internal)?;
     let until = host.now() + FIRST_SHARD_WAIT;
-    tracing::info!(target: LOG_TARGET, "a new shard waits until `{first}` has confirmed the list of shards");
+    tracing::info!("a new shard waits until `{first}` has confirmed the list of shards");
 
     let why = loop {
         match link.describe(calls).await {

@@ -33,8 +33,6 @@ use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 use crate::{Finding, FindingCode, MemberState, MemberStatus};
 
-const LOG_TARGET: &str = "catga_runtime::applications::shards::rule";
-
 /// The key of the record that a journal has if its sagas and subscribers draw their [own ids](OwnIds).
 const OWN_IDS: &str = "catga.agenda/own-ids";
 
@@ -219,7 +217,7 @@ impl Rule {
         }
         let finding = FindingCode::PlacementUndeclared.finding(message());
         let finding = finding.with("kind", kind.word()).with("name", name);
-        tracing::warn!(target: LOG_TARGET, "{finding}");
+        tracing::warn!("{finding}");
         reported.push(Reported { kind, name: name.to_owned(), finding });
         Ok(())
     }

@@ -4,17 +4,15 @@
 //! idempotency key, *raises* a finding. A check that runs in the background instead *replaces* its whole list of
 //! findings after each run.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
 
 use super::code::{Declaration, Lifetime};
 use crate::{Finding, FindingCode};
-
-const LOG_TARGET: &str = "catga_runtime::base::findings::store";
 
 /// How long a finding with [`Lifetime::Day`] lasts after it was last raised.
 const DAY: Duration = Duration::from_hours(24);
@@ -27,7 +25,7 @@ pub struct FindingStore {
     /// that the program declares, so there are few combinations.
     raised: Mutex<Vec<RaisedFinding>>,
     /// The findings from the last run of each background check, by the name of the check.
-    checked: Mutex<VecMap<String, Vec<Finding>>>,
+    checked: Mutex<BTreeMap<String, Vec<Finding>>>,
 }
 
 /// A finding with the time at which it was last raised, on the clock of the host.
@@ -70,7 +68,7 @@ impl FindingStore {
     /// Raises `finding`, and logs it if it is new.
     pub fn warn(&self, finding: Finding) {
         if self.raise(finding.clone()) {
-            tracing::warn!(target: LOG_TARGET, "{finding}");
+            tracing::warn!("{finding}");
         }
     }
 

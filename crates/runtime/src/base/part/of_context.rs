@@ -14,8 +14,6 @@ use crate::base::part::{Part, Phase, Shutdown, Stopping};
 use crate::base::supervisor::Supervisor;
 use crate::{Finding, FindingCode, PeerCalls};
 
-const LOG_TARGET: &str = "catga_runtime::node::shutdown";
-
 /// How long a stopping leader waits for its successor. A normal election is faster than that.
 const LEADER_TRANSFER_WAIT: Duration = Duration::from_secs(5);
 
@@ -45,7 +43,7 @@ impl Part for dyn PeerCalls {
         let node = shutdown.node;
         Some(Box::pin(async move {
             if timeout(&*node.host, LEADER_TRANSFER_WAIT, self.hand_over()).await.is_err() {
-                tracing::warn!(target: LOG_TARGET, node = %node.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
+                tracing::warn!(node = %node.name, "leadership was not transferred within {LEADER_TRANSFER_WAIT:?}");
             }
         }))
     }

@@ -5,10 +5,9 @@
 //! time, and opens a new group. Ages are measured from that date, so they are too low by at most the time between two
 //! checks.
 
+use std::collections::BTreeMap;
 use std::mem::take;
 use std::time::Duration;
-
-use catga_core::sorted::VecMap;
 
 /// The running attempts, counted by group.
 #[derive(Debug, Default)]
@@ -18,7 +17,7 @@ pub(super) struct Ages {
     /// How many attempts of that group are running.
     undated: u32,
     /// The earlier groups that still have a running attempt. They are sorted by number, so the oldest comes first.
-    dated: VecMap<u64, DatedGroup>,
+    dated: BTreeMap<u64, DatedGroup>,
 }
 
 /// The attempts that began between two health checks.

@@ -10,11 +10,11 @@
 //! If the program gives its sends names, each name also has a streak of its own. So a send that always fails is
 //! reported even if the command's other sends succeed.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use catga_core::sorted::{VecSet, sort_by_key};
 use parking_lot::Mutex;
 
 use super::WorkKind;
@@ -137,9 +137,9 @@ impl Streaks {
         // streak of a single name. It sorts first because its `send` is `None`.
         let all = self.all.lock();
         let mut streaks = Vec::from_iter(all.iter());
-        sort_by_key(&mut streaks, |&streak| &streak.send);
+        streaks.sort_by_key(|&streak| &streak.send);
 
-        let mut shown = VecSet::new();
+        let mut shown = BTreeSet::new();
         let mut found = Vec::new();
         for streak in &streaks {
             if let Some(finding) = streak.finding(now)

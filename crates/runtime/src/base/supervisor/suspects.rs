@@ -22,12 +22,12 @@
 mod fuzz;
 mod note;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-use catga_core::sorted::VecMap;
 use catga_host::{File, Files, Open};
 use parking_lot::Mutex;
 
@@ -72,7 +72,7 @@ pub(super) struct Suspects {
 struct Notes {
     file: Arc<dyn File>,
     /// The suspects of earlier processes that this process has not attempted yet, by the hash of the item.
-    inherited: VecMap<u64, InheritedNote>,
+    inherited: BTreeMap<u64, InheritedNote>,
     /// The slots whose notes were erased, and which can be used again.
     free: Vec<usize>,
     /// The number of slots in the file.
@@ -197,7 +197,7 @@ impl Notes {
         let mut bytes = vec![0; len as usize];
         file.read_at(&mut bytes, 0)?;
 
-        let mut notes = Self { file, inherited: VecMap::new(), free: Vec::new(), slots: 0 };
+        let mut notes = Self { file, inherited: BTreeMap::new(), free: Vec::new(), slots: 0 };
         let mut kept = Vec::new();
         for note in Note::decode_all(&bytes).filter(|note| note.starts < STARTS_MAX) {
             if !notes.inherited.contains_key(&note.item) {

@@ -29,8 +29,6 @@ use super::{Supervisor, WorkKind};
 use crate::base::telemetry::Timed;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::base::supervisor::work";
-
 /// The delays between the tries during an outage. They stay short, because all items of the work wait meanwhile.
 const OUTAGE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
@@ -101,7 +99,7 @@ impl Work {
         });
 
         if earlier_failures.is_multiple_of(LOG_INTERVAL) {
-            tracing::warn!(target: LOG_TARGET, error, "{self} cannot continue; trying again");
+            tracing::warn!(error, "{self} cannot continue; trying again");
         }
         OUTAGE_BACKOFF.delay(earlier_failures, self.0.supervisor.host.random())
     }
@@ -109,7 +107,7 @@ impl Work {
     /// Ends an outage although the work has not advanced, such as when no item waits any more.
     pub(crate) fn recovered(&self) {
         if self.0.progress.lock().outage.take().is_some() {
-            tracing::info!(target: LOG_TARGET, "{self} continues");
+            tracing::info!("{self} continues");
         }
     }
 

@@ -3,10 +3,10 @@
 //! The minute is a sliding window of six buckets of ten seconds. Each bucket has a total and a count for each stream.
 //! Tags are counted like streams. A command that neither conflicts nor waits never runs this code.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::StreamName;
-use catga_core::sorted::{VecMap, sort_by_key};
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
@@ -69,7 +69,7 @@ impl Contention {
 pub type HotStream = ((Contended, StreamName), Contention);
 
 /// The contention of each stream or tag.
-type ContentionByStream = VecMap<(Contended, StreamName), Contention>;
+type ContentionByStream = BTreeMap<(Contended, StreamName), Contention>;
 
 /// The buckets of the last minute, oldest first. The newest bucket may still be filling.
 #[derive(Debug, Default)]
@@ -128,7 +128,7 @@ impl HotStreams {
                 number: current,
                 since: node.error_texts.watch(),
                 total: Contention::default(),
-                streams: VecMap::new(),
+                streams: BTreeMap::new(),
             });
         }
 
@@ -179,7 +179,7 @@ fn bucket_number(time: Duration) -> u64 {
 /// Sorts `streams` by their heat, hottest first, and keeps at most `most` of them.
 fn hottest(streams: ContentionByStream, most: usize) -> Vec<HotStream> {
     let mut streams = Vec::from_iter(streams);
-    sort_by_key(&mut streams, |(_, contention)| std::cmp::Reverse(contention.heat()));
+    streams.sort_by_key(|(_, contention)| std::cmp::Reverse(contention.heat()));
     streams.truncate(most);
     streams
 }

@@ -7,13 +7,13 @@
 //! otherwise go unnoticed.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_host::Host;
 use parking_lot::Mutex;
 
@@ -89,7 +89,7 @@ struct Recording {
     until: Duration,
     /// The times of each piece of code, by its kind and then by its name. The maps need no limit, since a program has a
     /// fixed number of names.
-    frames: VecMap<&'static str, VecMap<String, Arc<Frame>>>,
+    frames: BTreeMap<&'static str, BTreeMap<String, Arc<Frame>>>,
 }
 
 /// The times of one piece of code, such as a handler. All calls of that code share the frame.
@@ -131,7 +131,7 @@ impl Profiler {
 
         let host = Arc::clone(host);
         let until = began + length;
-        *last = Some(Recording { id, host, began, until, frames: VecMap::new() });
+        *last = Some(Recording { id, host, began, until, frames: BTreeMap::new() });
         self.flags.fetch_or(PROFILING, Ordering::Relaxed);
         true
     }

@@ -23,8 +23,6 @@ use super::call_context::idempotency_key;
 use super::in_flight::CommandIdentity;
 use super::{Admission, PayloadHashes, TableGate};
 
-const LOG_TARGET: &str = "catga_runtime::command::admission::overload";
-
 /// Why a new command is rejected at once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ShedReason<'a> {
@@ -86,8 +84,7 @@ impl Admission {
         let node = &self.node.name;
         let table = gate.table;
         if self.backlog.is_warning_due(self.node.host.now()) {
-            tracing::warn!(target: LOG_TARGET,
-                %node,
+            tracing::warn!(%node,
                 table,
                 "overloaded: rejecting new commands, since a table cannot keep up; speed up its database or its \
                  statements, or let it fall behind with `limits.table_lag = 0`"
@@ -111,7 +108,7 @@ impl Admission {
         let wait_ms = wait.as_millis() as u64;
         if self.backlog.is_warning_due(now) {
             let node = &self.node.name;
-            tracing::warn!(target: LOG_TARGET, %node, commands, wait_ms, "overloaded: rejecting new commands");
+            tracing::warn!(%node, commands, wait_ms, "overloaded: rejecting new commands");
         }
 
         let message = format!(

@@ -13,8 +13,6 @@ use super::Admission;
 use super::backlog::BacklogEntry;
 use crate::base::lifecycle::shutting_down;
 
-const LOG_TARGET: &str = "catga_runtime::command::admission";
-
 /// How many bytes of payload count as one more command against `limits.in_flight`.
 const PAYLOAD_PER_PERMIT: usize = 16 << 10;
 
@@ -60,7 +58,7 @@ impl Admission {
         if self.backlog.is_warning_due(self.node.host.now()) {
             let node = &self.node.name;
             let in_flight = self.node.limits.in_flight;
-            tracing::warn!(target: LOG_TARGET, %node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
+            tracing::warn!(%node, in_flight, "overloaded: commands time out waiting at `limits.in_flight`");
         }
     }
 

@@ -10,11 +10,11 @@
 //! begins a saga with an idempotency key, it writes an empty *marker record*, `catga.agenda/keyed/COMMAND`. A
 //! transaction checks for the stream only if the marker exists.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::sorted::VecMap;
 use catga_core::{Condition, Fault, FaultCode, StreamName};
 use catga_engine::{Effect, IdempotencyKey, Lookup};
 use catga_journal::{Journal, RecordWatch};
@@ -31,7 +31,7 @@ use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
 #[derive(Debug, Default)]
 pub(crate) struct SagaKeys {
     /// The commands whose marker record was absent when it was read. Each has a watch that reports a later write.
-    unmarked: Mutex<VecMap<String, Arc<RecordWatch>>>,
+    unmarked: Mutex<BTreeMap<String, Arc<RecordWatch>>>,
 }
 
 impl SagaKeys {

@@ -1,7 +1,6 @@
 //! The message in which a balanced node tells its peers which commands, schedules and subscribers it can run. A node is
 //! *balanced* if it runs handlers even as a follower.
 
-use catga_core::sorted::sort;
 use prost::Message;
 
 /// What one balanced node can run. Each list of names is sorted, for binary search.
@@ -44,7 +43,7 @@ impl Announcement {
             return;
         }
         self.crates = crates.iter().map(|name| (*name).to_owned()).collect();
-        sort(&mut self.crates);
+        self.crates.sort();
         self.crates.dedup();
         self.build = build;
     }

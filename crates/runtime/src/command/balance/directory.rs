@@ -4,10 +4,10 @@
 //! The directory answers which peer can run a command or a subscriber, and which workloads this node owns, that is,
 //! which subscribers and jobs it runs for the whole cluster. `polling.rs` keeps the directory current.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 
 use catga_core::NodeName;
-use catga_core::sorted::VecMap;
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
@@ -34,7 +34,7 @@ struct State {
     /// False while the journal is unavailable, and once it has failed.
     has_journal: bool,
     /// The peers that sent an announcement in their last exchange with this node.
-    peers: VecMap<NodeName, Announcement>,
+    peers: BTreeMap<NodeName, Announcement>,
     /// The workloads of this node, as of the last `update_ownership`.
     ownership: Ownership,
     /// Spreads forwarded commands over the peers that have their handler.
@@ -47,7 +47,7 @@ impl Directory {
             own,
             is_announced: false,
             has_journal: true,
-            peers: VecMap::new(),
+            peers: BTreeMap::new(),
             ownership: Ownership::default(),
             round_robin: 0,
         });

@@ -7,9 +7,9 @@
 //! unchanged, so only one of two competing effects counts.
 
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::NodeName;
-use catga_core::sorted::{VecMap, VecSet};
 use catga_journal::{Leadership, Role, Watermark};
 
 use super::Announcement;
@@ -40,7 +40,7 @@ pub(super) struct Ownership {
     ///
     /// On the leader the set is inverted: it has the commands whose sends are left to peers. The leader runs all other
     /// sends. That includes those for which no node has a handler, so that they fail visibly.
-    commands: VecSet<String>,
+    commands: BTreeSet<String>,
     has_sagas: bool,
 }
 
@@ -52,7 +52,7 @@ impl Ownership {
     pub(super) fn of(
         node: &NodeName,
         own: &Announcement,
-        peers: &VecMap<NodeName, Announcement>,
+        peers: &BTreeMap<NodeName, Announcement>,
         leadership: &Leadership,
     ) -> Self {
         let all_nodes = peers.iter().chain([(node, own)]);

@@ -3,8 +3,9 @@
 //! The job *joins* its own writes to the effect of the command. For example, the record of a send is removed in the
 //! same effect that has the events of the sent command.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_core::{Context, Failure, Offset};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
@@ -32,4 +33,4 @@ pub(crate) trait JoinedHandler: Send + Sync + 'static {
 pub(crate) type JoinedError = Failure<String>;
 
 /// The [`JoinedHandler`] of each command that has a handler with a `Tx`, by the name of the command.
-pub(crate) type JoinedHandlers = VecMap<&'static str, Box<dyn JoinedHandler>>;
+pub(crate) type JoinedHandlers = BTreeMap<&'static str, Box<dyn JoinedHandler>>;

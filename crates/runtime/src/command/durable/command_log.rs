@@ -19,8 +19,6 @@ use crate::base::telemetry::{
 };
 use crate::command::admission::is_overload_rejection;
 
-const LOG_TARGET: &str = "catga_runtime::command::durable::command_log";
-
 /// The measurements of a call that has begun. Besides commands with a `Tx`, it is used for calls that start a saga, and
 /// for commands whose handler is on another node or in another application.
 pub(crate) struct ObservedCall {
@@ -146,23 +144,23 @@ fn log(
 
     match (ended.result, ended.fault) {
         (CommandResult::Rejected(code), _) => {
-            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, code, "rejected");
+            tracing::debug!(command, id, correlation_id, duration_ms, code, "rejected");
         }
         (_, None) => {
-            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "done")
+            tracing::debug!(command, id, correlation_id, duration_ms, "done")
         }
         // The call has started a saga, which is still running.
         (CommandResult::Done, Some(_)) => {
-            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, "running")
+            tracing::debug!(command, id, correlation_id, duration_ms, "running")
         }
         // The node has shed the command. A warning for each such command would add to the overload, and the overload
         // has a log line of its own.
         (_, Some(fault)) if is_overload_rejection(fault) => {
-            tracing::debug!(target: LOG_TARGET, command, id, correlation_id, duration_ms, %fault, "failed");
+            tracing::debug!(command, id, correlation_id, duration_ms, %fault, "failed");
         }
         (_, Some(fault)) => {
             let fault = metrics.texts.logged(fault);
-            tracing::warn!(target: LOG_TARGET, command, id, correlation_id, duration_ms, %fault, "failed");
+            tracing::warn!(command, id, correlation_id, duration_ms, %fault, "failed");
         }
     }
 }

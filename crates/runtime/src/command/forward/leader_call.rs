@@ -44,8 +44,6 @@ use super::RequestBatcher;
 pub(crate) use self::balanced::NextStep;
 pub(crate) use self::target::Target;
 
-const LOG_TARGET: &str = "catga_runtime::command::forward::leader_call";
-
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
@@ -200,7 +198,7 @@ impl<'a> LeaderCall<'a> {
     /// nevertheless.
     fn retry(&mut self, outcome: Outcome, error: String) {
         let in_doubt = outcome == Outcome::Unknown;
-        tracing::debug!(target: LOG_TARGET, error, in_doubt, "retrying a forwarded command");
+        tracing::debug!(error, in_doubt, "retrying a forwarded command");
         self.in_doubt |= in_doubt;
         self.last_error = error;
         self.back_off();

@@ -20,8 +20,6 @@ use futures_util::future::{Either, select};
 
 use super::{ForwardContext, LeaderCall, Resolution, Target, effect_request, is_retried_at_leader};
 
-const LOG_TARGET: &str = "catga_runtime::command::forward::open_session";
-
 /// The pause before another attempt, after a transient fault.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
@@ -113,7 +111,7 @@ async fn open_and_catch_up(
     let ForwardContext { host, journal, deadlines, node, .. } = context;
     let until = host.now().saturating_add(start_wait);
     if journal.leadership().leader.is_none() {
-        tracing::info!(target: LOG_TARGET, %node, "waiting for a leader");
+        tracing::info!(%node, "waiting for a leader");
     }
 
     // First, get the effect committed.
@@ -139,7 +137,7 @@ async fn open_and_catch_up(
                 let now = host.now();
                 if logged_at.is_none_or(|at| now - at >= ATTEMPT_TIMEOUT) {
                     logged_at = Some(now);
-                    tracing::warn!(target: LOG_TARGET, %node, %fault, "cannot open a session yet; trying again");
+                    tracing::warn!(%node, %fault, "cannot open a session yet; trying again");
                 }
                 host.sleep(RETRY_AFTER).await;
             }
@@ -169,7 +167,7 @@ async fn open_and_catch_up(
             return Err(Fault::new(FaultCode::Starting, message));
         }
         let why = journal.degraded();
-        tracing::warn!(target: LOG_TARGET, %node, %applied, needed = offset, why, "catching up with the cluster");
+        tracing::warn!(%node, %applied, needed = offset, why, "catching up with the cluster");
     }
 }
 
@@ -188,7 +186,7 @@ async fn open_at_leader(
     loop {
         match leader_call.next_target().await {
             Ok(Target::Local) => {
-                tracing::debug!(target: LOG_TARGET, "opening a session on this node");
+                tracing::debug!("opening a session on this node");
                 match deadlines.by(until, journal.commit(effect.clone())).await {
                     Ok(Ok(committed)) => return session_offset(committed.verdict),
                     Ok(Err(fault)) if is_retried_at_leader(&fault) => {
@@ -202,7 +200,7 @@ async fn open_at_leader(
                 }
             }
             Ok(Target::Remote(leader)) => {
-                tracing::debug!(target: LOG_TARGET, %leader, "opening a session");
+                tracing::debug!(%leader, "opening a session");
                 let remaining = until.saturating_sub(host.now());
                 let request = effect_request(effect.clone(), remaining);
                 match leader_call.send(&leader, request).await {

@@ -1,6 +1,7 @@
 //! The trait through which a node runs a command that a peer has forwarded, without knowing the type of the command.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_host::BoxFuture;
 
 use super::{ForwardResponse, ForwardedCommand};
@@ -15,4 +16,4 @@ pub(crate) trait RemoteHandler: Send + Sync + 'static {
 }
 
 /// The handlers for forwarded commands, by the name of the command; empty on a node without peers.
-pub(crate) type RemoteHandlers = VecMap<&'static str, Box<dyn RemoteHandler>>;
+pub(crate) type RemoteHandlers = BTreeMap<&'static str, Box<dyn RemoteHandler>>;

@@ -6,6 +6,7 @@
 //! A batch waits for no timer. Its task yields to the other tasks that are ready to run, and sends the batch once they
 //! add no more requests. A full batch is sent at once.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -13,7 +14,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_core::sorted::VecMap;
 use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ pub(crate) struct RequestBatcher {
 #[derive(Default)]
 struct OpenBatches {
     /// The open batch of each receiver. No batch is empty.
-    batches: VecMap<NodeName, Batch>,
+    batches: BTreeMap<NodeName, Batch>,
     next_number: u64,
 }
 

@@ -15,11 +15,10 @@
 //!
 //! The leader closes the session of a removed node, with its message ids, after 10 s.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{MessageId, SessionId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -71,7 +70,7 @@ struct Ids {
     /// For each generated sequence from `lowest` on, whether its command has ended.
     done: VecDeque<bool>,
     /// The sequences with an unknown outcome, each with the time until which it can be retried.
-    kept: VecMap<u64, Duration>,
+    kept: BTreeMap<u64, Duration>,
     /// True if the journal has closed the session, or has never opened it.
     closed: bool,
 }
@@ -232,7 +231,7 @@ fn low_water(lowest: u64) -> u64 {
 
 impl Ids {
     fn new() -> Self {
-        Self { lowest: 1, done: VecDeque::new(), kept: VecMap::new(), closed: false }
+        Self { lowest: 1, done: VecDeque::new(), kept: BTreeMap::new(), closed: false }
     }
 
     /// Drops the kept ids whose time is over, and those that hold the engine's mark too far back.

@@ -6,9 +6,9 @@
 //! conflict. So the first follower that loses a conflict gets the stream, and the other followers send their commands
 //! there.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{NodeName, StreamName};
 use parking_lot::Mutex;
 
@@ -20,7 +20,7 @@ const STREAMS_MAX: usize = 1024;
 
 /// The reserved streams. Expired reservations stay in the map until another stream is reserved.
 #[derive(Debug, Default)]
-pub(crate) struct Reservations(Mutex<VecMap<StreamName, Reservation>>);
+pub(crate) struct Reservations(Mutex<BTreeMap<StreamName, Reservation>>);
 
 #[derive(Debug)]
 struct Reservation {

@@ -4,10 +4,10 @@
 //! value. So the program's cipher is wrapped, and the wrapper checks whether a decrypted value has a field or a variant
 //! that its Rust type ignores.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_core::{CipherError, PersonCipher};
 use parking_lot::Mutex;
 
@@ -25,7 +25,7 @@ pub(crate) struct ComparingCipher {
     node: Weak<NodeContext>,
     /// How many values of each type were decrypted. The first values of a type are all checked, and after that only a
     /// sample.
-    counts: Mutex<VecMap<&'static str, u64>>,
+    counts: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl ComparingCipher {

@@ -6,7 +6,8 @@
 //! Only numbers in the program's own id types are compared. UUIDs or texts are not equal by accident, and a plain
 //! number such as a `u64` may stand for an id of any type.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use parking_lot::Mutex;
 
 use crate::FindingCode;
@@ -19,7 +20,7 @@ const NUMBERS_MAX: usize = 4096;
 
 /// For each number, the name of the Rust type in which this process has first seen it.
 #[derive(Debug, Default)]
-pub(crate) struct IdTypes(Mutex<VecMap<u64, &'static str>>);
+pub(crate) struct IdTypes(Mutex<BTreeMap<u64, &'static str>>);
 
 impl IdTypes {
     /// Notes that the Rust type `rust_name` was used for the person `id`. Raises a finding if another type has had the

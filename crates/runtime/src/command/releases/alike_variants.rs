@@ -3,7 +3,8 @@
 //! For example, in an `untagged` enum with `Paid { amount }` and `Refunded { amount }`, every refund is read back as a
 //! payment. This is a finding and not an error, since such values may already be in the journal.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{AlikeVariants, Request};
 use parking_lot::Mutex;
 
@@ -11,7 +12,7 @@ use crate::{Finding, FindingCode};
 
 /// The findings about the commands and events of a node that contain such an enum.
 #[derive(Debug, Default)]
-pub(crate) struct AmbiguousTypes(Mutex<VecMap<MessagePart, Finding>>);
+pub(crate) struct AmbiguousTypes(Mutex<BTreeMap<MessagePart, Finding>>);
 
 /// Identifies the type that a finding is about.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,11 +6,11 @@
 //! which the field occurs twice. Serde refuses a known field that occurs twice, and skips an unknown one. This also
 //! holds with `#[serde(flatten)]` and `#[serde(tag = …)]`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::catch_unwind;
 
 use catga_core::Reread;
-use catga_core::sorted::{VecMap, VecSet, sort_by_key};
 use rmpv::Value;
 
 use super::payload_tree::{Location, Path, PayloadTree};
@@ -125,7 +125,7 @@ struct FieldSearch<'a> {
     /// The remaining budget of probes. The range serves as a counter: each probe calls `next` on it.
     probes_left: Range<usize>,
     /// For each suspect, the remaining budget of places to probe, counted in the same way.
-    locations_left: VecMap<Field<'a>, Range<usize>>,
+    locations_left: BTreeMap<Field<'a>, Range<usize>>,
     /// The first ignored field that is not blank, whether or not its struct also lacks a field.
     first_ignored: Option<String>,
 }
@@ -136,7 +136,7 @@ impl<'a> FieldSearch<'a> {
             reader,
             stored,
             probes_left: 0..PROBES_MAX,
-            locations_left: VecMap::new(),
+            locations_left: BTreeMap::new(),
             first_ignored: None,
         }
     }
@@ -148,7 +148,7 @@ impl<'a> FieldSearch<'a> {
     fn find_renamed(
         &mut self,
         reread: &PayloadTree,
-        omitted: &VecSet<&'static str>,
+        omitted: &BTreeSet<&'static str>,
     ) -> Result<Option<Renamed>, GaveUp> {
         let reread_structs = structs(reread);
         let stored_structs = structs(self.stored);
@@ -175,13 +175,13 @@ impl<'a> FieldSearch<'a> {
     fn find_ignored(
         &mut self,
         stored: &Struct<'a>,
-        written: &VecSet<&str>,
+        written: &BTreeSet<&str>,
     ) -> Result<Option<Field<'a>>, GaveUp> {
         let is_suspect =
             |field: &&Field<'_>| field.content != Content::Null && !written.contains(field.name);
         let mut suspects: Vec<_> = stored.fields.iter().filter(is_suspect).collect();
         // Only one field is returned, so blank fields go last: they must not hide a field that is set.
-        sort_by_key(&mut suspects, |field| field.content == Content::Blank);
+        suspects.sort_by_key(|field| field.content == Content::Blank);
 
         for &suspect in suspects {
             let locations_left = self.locations_left.entry(suspect).or_insert(0..LOCATIONS_MAX);
@@ -201,10 +201,10 @@ impl<'a> FieldSearch<'a> {
     fn find_missing<'n>(
         &mut self,
         stored: &Struct<'a>,
-        written: &VecSet<&'n str>,
-        omitted: &VecSet<&'n str>,
+        written: &BTreeSet<&'n str>,
+        omitted: &BTreeSet<&'n str>,
     ) -> Result<Option<&'n str>, GaveUp> {
-        let stored_names: VecSet<_> = stored.fields.iter().map(|field| field.name).collect();
+        let stored_names: BTreeSet<_> = stored.fields.iter().map(|field| field.name).collect();
         for &name in written.iter().chain(omitted) {
             if stored_names.contains(name) {
                 continue;
@@ -285,12 +285,12 @@ fn structs(tree: &PayloadTree) -> Vec<Struct<'_>> {
         });
         ((part.path, fields.collect::<Vec<_>>()), part.location)
     });
-    let distinct = VecMap::from_iter(locations).into_iter();
+    let distinct = BTreeMap::from_iter(locations).into_iter();
     distinct.map(|((path, fields), location)| Struct { path, fields, location }).collect()
 }
 
 /// The names of the fields of all structs at `path`; `None` if there is no struct. `structs` must be sorted by path.
-fn names_at<'a>(structs: &[Struct<'a>], path: &[&str]) -> Option<VecSet<&'a str>> {
+fn names_at<'a>(structs: &[Struct<'a>], path: &[&str]) -> Option<BTreeSet<&'a str>> {
     let start = structs.partition_point(|other| other.path[..] < *path);
     let end = structs.partition_point(|other| other.path[..] <= *path);
     if start == end {

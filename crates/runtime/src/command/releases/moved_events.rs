@@ -6,9 +6,9 @@
 //! and tags have changed. The checks here use it to look for the events that a particular reader misses.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{EventShape, Fault, Offset, RecordedEvent, StreamName, Tag};
 use catga_journal::Filter;
 use parking_lot::Mutex;
@@ -23,9 +23,9 @@ use crate::{Finding, FindingCode};
 #[derive(Debug, Default)]
 pub(super) struct MovedEvents {
     /// One sample for each aggregate or event type that a reader has asked about.
-    samples: Mutex<VecMap<TypeId, Arc<EventSample>>>,
+    samples: Mutex<BTreeMap<TypeId, Arc<EventSample>>>,
     /// For each name and category, one event that a load has missed.
-    missed: Mutex<VecMap<MissedKind, RecordedEvent>>,
+    missed: Mutex<BTreeMap<MissedKind, RecordedEvent>>,
 }
 
 /// Identifies the missed events that share one finding.

@@ -8,8 +8,8 @@
 //! The other checks of event types keep their state here too, and [`NameCollisions::findings`] collects their findings.
 
 use std::any::{TypeId, type_name};
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{
     Aggregate, Event, EventShape, EventVisitor, Offset, RecordedEvent, Stream, StreamEvent,
     StreamName, StreamPlace, payload_hash,
@@ -21,8 +21,6 @@ use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use super::twin_events::TwinEvents;
 use crate::{Finding, FindingCode};
-
-const LOG_TARGET: &str = "catga_runtime::command::releases::namesakes";
 
 /// At most this many findings about events in doubt are kept. Further ones appear once these have been fixed.
 const DOUBTS_MAX: usize = 16;
@@ -36,30 +34,30 @@ pub(crate) struct NameCollisions {
     /// The offset that the node had applied when it started. Events up to it may be from another release.
     pub(super) started: Offset,
     /// The declared event types, under each of their current and former names.
-    events: VecMap<&'static str, Vec<EventType>>,
+    events: BTreeMap<&'static str, Vec<EventType>>,
     /// The declared event types that have tags, under the same names.
-    pub(super) tagged: VecMap<&'static str, Vec<EventShape>>,
+    pub(super) tagged: BTreeMap<&'static str, Vec<EventShape>>,
     /// Behind a lock, since a handler may load an undeclared aggregate while the node runs.
     aggregates: Mutex<Aggregates>,
     pub(super) renamed_fields: RenamedFields,
     pub(super) moved: MovedEvents,
     /// The `may_fold` function of each aggregate that a declared event names as its `stream`. The key is the
     /// aggregate's category, escaped as in a stream name.
-    folds: VecMap<String, Vec<MayFold>>,
+    folds: BTreeMap<String, Vec<MayFold>>,
     pub(crate) ambiguous: AmbiguousTypes,
     pub(crate) twins: TwinEvents,
     /// The findings about recorded events that are in doubt.
-    doubts: Mutex<VecMap<DoubtedEvents, Finding>>,
+    doubts: Mutex<BTreeMap<DoubtedEvents, Finding>>,
 }
 
 /// What the node needs to notice two aggregates with one category.
 #[derive(Debug, Default)]
 struct Aggregates {
     /// For each category, the names of the Rust types that events declare as their `stream`.
-    stream_types: VecMap<&'static str, VecSet<&'static str>>,
+    stream_types: BTreeMap<&'static str, BTreeSet<&'static str>>,
     /// For each aggregate, the `stream` types of the events that it folds. Several such types may share a category if
     /// one aggregate folds the events of all of them: they then describe the same stream on purpose.
-    folded_stream_types: VecMap<TypeId, Vec<&'static str>>,
+    folded_stream_types: BTreeMap<TypeId, Vec<&'static str>>,
 }
 
 /// A declared event type, without its type parameter.
@@ -240,7 +238,7 @@ impl NameCollisions {
         }
 
         let message = reason();
-        tracing::warn!(target: LOG_TARGET, "{message}");
+        tracing::warn!("{message}");
         let finding = FindingCode::EventInDoubt.finding(message).with("event", name);
         doubts.insert(key, finding.with("version", version).with("category", category));
     }

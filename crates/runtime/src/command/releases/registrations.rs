@@ -17,8 +17,6 @@ use super::{ReleaseGate, Releases};
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
 
-const LOG_TARGET: &str = "catga_runtime::command::releases::registrations";
-
 /// The key of a registration is this prefix, followed by `NAME/VERSION`.
 const PREFIX: &str = "catga.schema/";
 
@@ -127,7 +125,7 @@ fn report_outdated(own: &Schema, newer: &Schema, at: Position) -> Fault {
         "the journal has {newer} from position {at} on, and this release reads only up to {own}: start the newer \
          release"
     );
-    tracing::error!(target: LOG_TARGET, "{message}");
+    tracing::error!("{message}");
     Fault::new(FaultCode::UpgradePending, message)
 }
 
@@ -165,7 +163,7 @@ impl ReleaseGate {
             Some(registrations) => registrations.watch.written(PREFIX),
             None => releases.read_all_registrations(&*self.node.journal).await?,
         }
-        tracing::info!(target: LOG_TARGET, %schema, "recording the first event of a changed schema");
+        tracing::info!(%schema, "recording the first event of a changed schema");
         Ok(())
     }
 }

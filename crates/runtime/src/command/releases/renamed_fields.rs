@@ -11,7 +11,6 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::sorted::sort_by_key;
 use catga_core::{EventShape, Offset, RecordedEvent, Request, Reread};
 use catga_journal::RecordedOutcome;
 use parking_lot::Mutex;
@@ -59,7 +58,7 @@ impl RenamedFields {
         let is_new = types.iter().all(|known| known.shape.id != shape.id);
         if is_new {
             types.push(ComparedType { shape, read_count: 0 });
-            sort_by_key(&mut types, |known| known.shape.version <= 1);
+            types.sort_by_key(|known| known.shape.version <= 1);
             self.has_versions.fetch_or(shape.version > 1, Ordering::Relaxed);
         }
         is_new

@@ -13,12 +13,12 @@
 //! *registration* is the journal's record that events of a changed schema may exist. The *gate* is where such events
 //! wait until their schema is registered.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_core::sorted::VecMap;
 use catga_host::{join_all, timeout};
 use catga_journal::Role;
 use futures_util::FutureExt;
@@ -29,8 +29,6 @@ use crate::base::context::NodeContext;
 use crate::base::race::unless;
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::{MemberState, MembershipChange, PeerCalls};
-
-const LOG_TARGET: &str = "catga_runtime::command::releases::survey";
 
 /// The usual time between two rounds.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -71,10 +69,10 @@ struct Survey<'a> {
     gate: &'a ReleaseGate,
     peers: &'a dyn PeerCalls,
     /// For each connected member that has not answered in the last round, when its silence began.
-    silent_since: VecMap<NodeName, Duration>,
+    silent_since: BTreeMap<NodeName, Duration>,
     /// The stand-ins that have failed to take the leadership in `term`. They remain stand-ins in the assessment.
     /// Without any stand-in, the gate would let through events that an older member cannot read.
-    failed: VecMap<NodeName, FailedTransfer>,
+    failed: BTreeMap<NodeName, FailedTransfer>,
     /// The term in which the members were last asked.
     term: u64,
     /// The earliest time of the next transfer.
@@ -90,8 +88,8 @@ impl ReleaseGate {
         let mut survey = Survey {
             gate: &self,
             peers: &**peers,
-            silent_since: VecMap::new(),
-            failed: VecMap::new(),
+            silent_since: BTreeMap::new(),
+            failed: BTreeMap::new(),
             term: 0,
             transfer_at: Duration::ZERO,
         };
@@ -123,7 +121,7 @@ impl Survey<'_> {
         let releases = &self.gate.releases;
         let journal = &self.gate.node.journal;
         if let Err(fault) = releases.read_registrations(&**journal).await {
-            tracing::debug!(target: LOG_TARGET, %fault, "cannot read the registrations of schemas; trying again");
+            tracing::debug!(%fault, "cannot read the registrations of schemas; trying again");
             return Some(INTERVAL);
         }
 
@@ -177,7 +175,7 @@ impl Survey<'_> {
         let answers = join_all(requests).await;
 
         let mut peers = Vec::new();
-        let mut silent_since = VecMap::new();
+        let mut silent_since = BTreeMap::new();
         for (member, answer) in members.into_iter().zip(answers) {
             match answer {
                 ReleaseAnswer::Announced { release, tables, .. } => {
@@ -239,7 +237,7 @@ impl Survey<'_> {
         let gate = self.gate;
         let why = gate.releases.reason_to_yield();
         let began = gate.node.host.now();
-        tracing::info!(target: LOG_TARGET, %to, why, "transferring the leadership");
+        tracing::info!(%to, why, "transferring the leadership");
 
         // This is set before the transfer: a success changes the leader, which cancels the round at the await below.
         self.transfer_at = began + TRANSFER_SPACING;
@@ -250,7 +248,7 @@ impl Survey<'_> {
             Err(_) => format!("it did not take over within {TRANSFER_WAIT:?}"),
         };
 
-        tracing::warn!(target: LOG_TARGET, %to, why, error, "cannot transfer the leadership");
+        tracing::warn!(%to, why, error, "cannot transfer the leadership");
         let now = gate.node.host.now();
         // The spacing applies only after a success, so another stand-in can be tried at once.
         self.transfer_at = now;

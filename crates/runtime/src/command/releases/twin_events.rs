@@ -3,8 +3,9 @@
 //! That happens when a declaration is copied together with its `name`. If `OrderPaid` and `OrderRefunded` are both
 //! recorded as `order.paid`, the history cannot tell them apart, and the readers of each type get both.
 
+use std::collections::BTreeSet;
+
 use catga_core::EventIdentity;
-use catga_core::sorted::VecSet;
 use parking_lot::Mutex;
 
 use crate::base::message_type::without_path;
@@ -12,7 +13,7 @@ use crate::{Finding, FindingCode};
 
 /// The event types that a node reads or has recorded.
 #[derive(Debug, Default)]
-pub(crate) struct TwinEvents(Mutex<VecSet<EventIdentity>>);
+pub(crate) struct TwinEvents(Mutex<BTreeSet<EventIdentity>>);
 
 impl TwinEvents {
     pub(crate) fn add(&self, event: EventIdentity) {

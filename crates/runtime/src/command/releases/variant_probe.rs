@@ -9,8 +9,9 @@
 //! 1. With an invented name in place of the text, the result is the same. So the text is no alias of a variant.
 //! 2. With a list in place of the text, decoding fails. So the text is not in a field that the type ignores.
 
+use std::collections::BTreeMap;
+
 use catga_core::Reread;
-use catga_core::sorted::{VecMap, sort_by};
 use rmpv::Value;
 
 use super::field_probe::{LOCATIONS_MAX, PROBES_MAX, Reader};
@@ -57,7 +58,7 @@ pub(super) fn lost_variant(
     });
     // All items of a list have the same path. Probe only a few texts of each path, so that a long list cannot use up
     // all probes.
-    let mut locations_left = VecMap::new();
+    let mut locations_left = BTreeMap::new();
     let suspects = disappeared.filter(|suspect| {
         locations_left.entry(suspect.path.clone()).or_insert(0..LOCATIONS_MAX).next().is_some()
     });
@@ -78,6 +79,6 @@ fn texts(tree: &PayloadTree) -> Vec<Text<'_>> {
     for Part { value, path, location } in tree.parts(Value::is_str) {
         found.push(Text { path, text: value.as_str().unwrap_or_default(), location });
     }
-    sort_by(&mut found, |one, other| one.key().cmp(&other.key()));
+    found.sort_by(|one, other| one.key().cmp(&other.key()));
     found
 }

@@ -7,9 +7,8 @@
 //! The same check finds the [cause](super::cause) of each postponed send. If the new send begins a saga, that saga
 //! misses the events between the old cause and the new one. It needs the old cause to report them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use catga_core::sorted::VecMap;
 use catga_core::{Context, StagedSend, StreamName};
 use prost::Message;
 
@@ -18,8 +17,6 @@ use super::current_job::CurrentJob;
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::command::stored::{StoredCommand, StoredContext, read};
-
-const LOG_TARGET: &str = "catga_runtime::command::sends::names";
 
 /// The key prefix of all send records.
 pub(crate) const PREFIX: &str = "catga.send/";
@@ -34,7 +31,7 @@ pub(crate) fn key(name: &str) -> StreamName {
 ///
 /// The key is the name of the send. If a send was postponed several times, the value is the cause of the very first
 /// send.
-pub(crate) type Replaced = VecMap<String, Box<Cause>>;
+pub(crate) type Replaced = BTreeMap<String, Box<Cause>>;
 
 /// The fields that a command needs from the record of a send. Their tags must match those of `SendRecord` in the
 /// feature folder `sends`, which documents all fields.
@@ -136,7 +133,11 @@ pub(crate) async fn check_replaced(
 
         let is_dead_letter = waiting.due.is_none();
         if is_dead_letter && command.is_some() {
-            tracing::warn!(target: LOG_TARGET, send = name, command = &lost, "a new send replaces the dead letter of its name");
+            tracing::warn!(
+                send = name,
+                command = &lost,
+                "a new send replaces the dead letter of its name"
+            );
         }
 
         // A command that sends itself again is repeated, and not postponed.
@@ -172,7 +173,7 @@ pub(crate) async fn check_replaced(
 ///
 /// The command is `None` if the transaction removes the recorded send. That holds even if a new send of the same name
 /// follows the `unsend`, since the new send then replaces nothing.
-fn replacements(sends: &[StagedSend]) -> VecMap<&String, Option<&str>> {
+fn replacements(sends: &[StagedSend]) -> BTreeMap<&String, Option<&str>> {
     let mut by_name = HashMap::new();
     for send in sends {
         match send {
@@ -189,7 +190,7 @@ fn replacements(sends: &[StagedSend]) -> VecMap<&String, Option<&str>> {
         }
     }
     // Sorted, so that the reads and findings that follow have the same order in every run.
-    VecMap::from_iter(by_name)
+    BTreeMap::from_iter(by_name)
 }
 
 /// The name as it would be stored if the program had confused a tuple with a text; `None` if that makes no difference.

@@ -13,7 +13,6 @@
 
 use std::mem::take;
 
-use catga_core::sorted::sort;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{EventScan, Journal};
 use prost::Message;
@@ -119,7 +118,7 @@ impl CauseOfJob {
 
         let mut names = inherited.map(|remote| remote.names.clone()).unwrap_or_default();
         names.extend(cause.passed_names());
-        sort(&mut names);
+        names.sort();
         names.dedup();
 
         Ok(RemoteCause {

@@ -34,8 +34,6 @@ use crate::base::named_files::NamedFiles;
 use crate::base::race::yield_now;
 use crate::base::stamp::stamp;
 
-const LOG_TARGET: &str = "catga_runtime::command::streams::snapshots";
-
 /// Two snapshots of a stream are at least this many events apart. A stream with fewer events has no snapshot.
 const INTERVAL: u64 = 1000;
 
@@ -106,7 +104,7 @@ impl Snapshots {
             return None;
         }
         let state = self.read_checked(stream, last_version, codec).await.unwrap_or_else(|why| {
-            tracing::debug!(target: LOG_TARGET, %stream, why, "folding all events: the snapshot is not used");
+            tracing::debug!(%stream, why, "folding all events: the snapshot is not used");
             None
         });
 
@@ -175,7 +173,7 @@ impl Snapshots {
         let stream = stream.clone();
         let write = async move {
             if let Err(why) = this.write(&stream, &state, &codec).await {
-                tracing::warn!(target: LOG_TARGET, %stream, why, "cannot write a snapshot; the next start folds more events");
+                tracing::warn!(%stream, why, "cannot write a snapshot; the next start folds more events");
             }
             drop(permit);
         };

@@ -7,7 +7,8 @@
 //!
 //! If two values are equal only by chance, the only cost is that one handler runs again.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use catga_core::{NewEvent, Staged, Tag};
 
 use super::tags::{add_conditions, required, split};
@@ -29,7 +30,7 @@ struct ClaimKind {
     /// The tag names under which the event has carried the claimed value in every claim so far. For example, if each
     /// `Renamed` has both `new_name/ann` and `name/ann`, these are `new_name` and `name`. A handler that requires a tag
     /// with one of these names already conflicts with such claims, and needs no added condition.
-    visible_by: VecSet<String>,
+    visible_by: BTreeSet<String>,
 }
 
 impl Claims {

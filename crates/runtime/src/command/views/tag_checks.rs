@@ -17,8 +17,6 @@ use crate::base::context::NodeContext;
 use crate::base::guarded_tags;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::command::views::guard";
-
 impl GuardedViews {
     /// Checks the required tags of a transaction that records events or sends. `read` is the set of views that its
     /// handler has read.
@@ -145,6 +143,6 @@ fn note_guarded_tags(node: &NodeContext, conditions: &[Condition]) {
 /// Raises `finding`, and logs it if it is new.
 fn report(node: &NodeContext, finding: Finding) {
     if node.findings.raise(finding.clone()) {
-        tracing::error!(target: LOG_TARGET, "{finding}");
+        tracing::error!("{finding}");
     }
 }

@@ -8,16 +8,17 @@
 //!
 //! This file also has the helpers for tags that all checks of guards share, such as `split` and `required`.
 
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{Condition, EventVisitor, KeyKind, Offset, Staged, StreamEvent, StreamPlace, Tag};
 
 /// The tags that the events of one view or one aggregate declare.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclaredTags {
     /// Maps each tag name to the kinds of its values in these events, such as text or integer.
-    fields: VecMap<&'static str, Vec<KeyKind>>,
+    fields: BTreeMap<&'static str, Vec<KeyKind>>,
     /// The names of the events.
-    events: VecSet<&'static str>,
+    events: BTreeSet<&'static str>,
     /// `Some(true)` if all events are implemented by the derive macro, so that `fields` is complete. `Some(false)` if
     /// an event is implemented by hand. `None` if the view does not declare which events it folds.
     are_derived: Option<bool>,
@@ -77,7 +78,7 @@ impl DeclaredTags {
 /// one. The transaction then requires the similar tag too, which costs at most another run of the handler.
 pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> Option<String> {
     let required = required(staged);
-    let mut recorded: VecSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
+    let mut recorded: BTreeSet<_> = staged.events.iter().flat_map(|event| &event.tags).collect();
     let unrecorded: Vec<_> = required.iter().filter(|(tag, _)| !recorded.contains(*tag)).collect();
     if unrecorded.is_empty() {
         return None;
@@ -85,9 +86,9 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
 
     // The tags that the handler may have meant are those that it records without requiring them.
     recorded.retain(|tag| !required.contains_key(*tag));
-    let by_name_and_value: VecMap<_, _> =
+    let by_name_and_value: BTreeMap<_, _> =
         recorded.iter().map(|tag| ((name_of(tag), normalized_value(tag)), *tag)).collect();
-    let by_value: VecMap<_, _> =
+    let by_value: BTreeMap<_, _> =
         by_name_and_value.iter().map(|((_, value), tag)| (value, *tag)).collect();
 
     let mut problem = None;
@@ -112,7 +113,7 @@ pub(super) fn check(staged: &mut Staged, is_declared: impl Fn(&Tag) -> bool) -> 
 
 /// The tags that `staged` requires. Each maps to its condition's offset: an event with that tag after the offset is a
 /// conflict.
-pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
+pub(super) fn required(staged: &Staged) -> BTreeMap<Tag, Offset> {
     let required = staged.conditions.iter().filter_map(|condition| match condition {
         Condition::TagQuiet { tag, after } => Some((tag.clone(), *after)),
         _ => None,
@@ -123,10 +124,10 @@ pub(super) fn required(staged: &Staged) -> VecMap<Tag, Offset> {
 /// Gives `staged` one condition for each of the `added` tags, except for the tags that are already `required`.
 pub(super) fn add_conditions(
     staged: &mut Staged,
-    required: &VecMap<Tag, Offset>,
+    required: &BTreeMap<Tag, Offset>,
     added: Vec<(Tag, Offset)>,
 ) {
-    let distinct = VecMap::from_iter(added);
+    let distinct = BTreeMap::from_iter(added);
     let new = distinct.into_iter().filter(|(tag, _)| !required.contains_key(tag));
     staged.conditions.extend(new.map(|(tag, after)| Condition::TagQuiet { tag, after }));
 }

@@ -8,9 +8,8 @@
 //!   `new_name/ann`. Then `new_name` is a synonym of `name`, and each guard on `name` also requires `new_name`.
 //! - A job that the handler has caused, such as a send, records the tag later without a guard. That is a finding.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{MessageId, NewEvent, Staged, Tag, ViewSet};
 
 use super::tags::{add_conditions, name_of, required, split, value_of};
@@ -57,7 +56,7 @@ impl Decider {
 #[derive(Debug, Default)]
 pub(super) struct VoidGuards {
     /// For each pair, true if its two tags have had the same value in every run so far.
-    synonyms: VecMap<TagPair, bool>,
+    synonyms: BTreeMap<TagPair, bool>,
     /// The latest void guards, oldest first.
     recent: VecDeque<VoidGuard>,
 }
@@ -107,11 +106,11 @@ impl VoidGuards {
         // Consider only the events that are folded by a view that the handler has read. No other event can change the
         // handler's next decision.
         let folded = staged.events.iter().filter(|event| folds(read, event));
-        let recorded: VecSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
-        let recorded_names: VecSet<_> = recorded.iter().map(|(name, _)| *name).collect();
+        let recorded: BTreeSet<_> = folded.flat_map(|event| &event.tags).map(split).collect();
+        let recorded_names: BTreeSet<_> = recorded.iter().map(|(name, _)| *name).collect();
 
         // For each pair of a required and a recorded tag name: true if the two tags have the same value in this run.
-        let mut shares_value = VecMap::new();
+        let mut shares_value = BTreeMap::new();
         for tag in void_tags.keys() {
             let (name, value) = split(tag);
             for other in recorded_names.iter().filter(|other| **other != name) {

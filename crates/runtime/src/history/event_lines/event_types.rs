@@ -5,11 +5,11 @@
 //! and both an import and an export upcast an event from a past schema.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_core::{
     Aggregate, Decryption, EventMeta, EventVisitor, Fault, NewEvent, Position, RecordedEvent,
     StreamEvent, StreamName, StreamPlace, Timestamp, new_event, panic_message,
@@ -24,7 +24,7 @@ use crate::base::typed_json;
 pub(crate) struct EventTypes {
     all: Vec<EventType>,
     /// The [`Aggregate::FORGET_AFTER`] of each declared aggregate, by the aggregate's type.
-    retentions: VecMap<TypeId, Option<Duration>>,
+    retentions: BTreeMap<TypeId, Option<Duration>>,
 }
 
 /// One portable event type. Its Rust type is erased, and only the function pointers still know it.

@@ -15,8 +15,6 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::line::Line;
 use crate::base::context::last_event;
 
-const LOG_TARGET: &str = "catga_runtime::history::event_lines";
-
 /// For the name of each stream, the number of events that the import has recorded in it.
 pub(super) type Versions = BTreeMap<String, u64>;
 
@@ -69,7 +67,7 @@ pub(super) async fn check_all(journal: &dyn Journal, versions: &Versions) -> Res
 /// Logs the first stream for which [`check_all`] fails.
 pub(super) async fn warn_of_all(journal: &dyn Journal, versions: &Versions) {
     if let Err(fault) = check_all(journal, versions).await {
-        tracing::warn!(target: LOG_TARGET, "the import goes on, but strict shards would refuse it: {fault}");
+        tracing::warn!("the import goes on, but strict shards would refuse it: {fault}");
     }
 }
 

@@ -6,10 +6,10 @@
 //! know the types of the values. So [`event_types`](super::event_types) later decrypts each value, checks it against
 //! its type, and encrypts it again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::sorted::VecMap;
 use catga_core::{Decryption, Fault, Person, PersonalForm, add_shard_mark, person_record};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ use crate::command::people::keys::{PersonKeys, RecordedPerson, people_added, per
 /// A person that an earlier line of the batch has added is not in the journal yet, so later lines must find that
 /// person's key here.
 #[derive(Default)]
-pub(super) struct BatchPeople(VecMap<Arc<str>, Option<Person>>);
+pub(super) struct BatchPeople(BTreeMap<Arc<str>, Option<Person>>);
 
 /// The person to whom one personal value in a line belongs.
 struct Mention {

@@ -5,9 +5,9 @@
 //! events. Each effect also writes the import's progress record, so that record always says exactly which lines are
 //! recorded.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{
     Boundary, Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, StreamPlace,
     Timestamp,
@@ -40,7 +40,7 @@ struct Staging<'a> {
     types: &'a EventTypes,
     /// The versions that the batch expects of its streams.
     versions: &'a Versions,
-    streams: VecMap<StreamName, StreamHead>,
+    streams: BTreeMap<StreamName, StreamHead>,
     people: BatchPeople,
 }
 
@@ -108,7 +108,7 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         commands,
         types: &PortableEvents::of(inner)?.types,
         versions: &versions,
-        streams: VecMap::default(),
+        streams: BTreeMap::default(),
         people: BatchPeople::default(),
     };
     let refusal = match staging.stage_all(&lines, &import_key).await {

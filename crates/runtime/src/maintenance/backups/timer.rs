@@ -25,8 +25,6 @@ use crate::base::metrics::gauge_value;
 use crate::base::race::unless;
 use crate::{Backup, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::backup::schedule";
-
 /// The longest pause after a successful round. Followers run rounds too, so that a follower with wrong credentials for
 /// a bucket reports them before it becomes the leader.
 const ROUND_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -84,7 +82,7 @@ impl BackupTimer {
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
         };
         if self.interval() > every {
-            tracing::info!(target: LOG_TARGET,
+            tracing::info!(
                 "until engine version 6 is active, the directory gets one backup an hour"
             );
         }

@@ -19,8 +19,6 @@ use crate::FindingCode;
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, person_erased};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::people::erasures";
-
 /// The finding `erasure-missed` names at most this many people.
 const NAMED_MAX: usize = 100;
 
@@ -86,7 +84,7 @@ pub(crate) async fn erase_again(
             count += 1;
         }
     }
-    tracing::info!(target: LOG_TARGET, count, "repeated the erasures of people after a restore");
+    tracing::info!(count, "repeated the erasures of people after a restore");
 
     // The list is removed last, so that the next start continues if this one is interrupted.
     ErasedPeople::remove(files, dir).map_err(unusable_list)?;

@@ -24,8 +24,6 @@ use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::people::later_erasures";
-
 /// The pause after each round of writes, so that many erasures in a row share one write.
 const WRITE_PAUSE: Duration = Duration::from_secs(1);
 
@@ -191,7 +189,7 @@ impl ErasureLister {
                     finding_message = Some(message);
                 } else {
                     if !warned_paths.contains(&path) {
-                        tracing::warn!(target: LOG_TARGET, "{message}");
+                        tracing::warn!("{message}");
                     }
                     failing_paths.push(path);
                 }

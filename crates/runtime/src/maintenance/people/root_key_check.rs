@@ -12,8 +12,6 @@ use catga_core::{Fault, FaultCode, Person, StagedPerson};
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, people_added};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::people::root_key_check";
-
 /// The id of the dummy person. Each node checks its root keys by decrypting this person's key.
 pub(super) const CHECK_PERSON: &str = "";
 
@@ -38,7 +36,7 @@ pub(crate) async fn check_root_keys(commands: &Commands) -> Result<(), Fault> {
             if let Err(fault) = commands.append_with_records(event, records.clone()).await {
                 // This failure does not show that the root keys are wrong, so the node starts. The next start tries
                 // again.
-                tracing::warn!(target: LOG_TARGET, %fault, "cannot record a key that checks the root keys of other nodes");
+                tracing::warn!(%fault, "cannot record a key that checks the root keys of other nodes");
                 return Ok(());
             }
         }

@@ -5,7 +5,8 @@
 //! retention queue, and the same effect removes those entries. [Compaction](super::compaction) frees the disk space
 //! later.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 
@@ -19,8 +20,6 @@ use crate::command::streams::retention_queue::RetentionQueue;
 use crate::sagas::receipts_before;
 use crate::sagas::records::event::ANSWERED;
 use crate::scheduler::listing::RecordScan;
-
-const LOG_TARGET: &str = "catga_runtime::upkeep::retention::forgetting";
 
 /// One effect removes at most this many queue entries, and at most this many progress reports of former members.
 const ENTRIES_MAX: usize = 256;
@@ -38,7 +37,7 @@ pub(super) struct ForgetBatch {
     /// The writes that delete the queue entries, and the progress reports of former members.
     writes: Writes,
     /// The first event to keep in each stream.
-    marks: VecMap<StreamName, KeptFrom>,
+    marks: BTreeMap<StreamName, KeptFrom>,
     /// The total size of the keys of the entries.
     key_bytes: usize,
 }
@@ -123,7 +122,7 @@ impl ForgetBatch {
         if !writes.records.is_empty()
             && let Some(offset) = commands.committer.commit_writes(writes, &NO_CONTEXT).await?
         {
-            tracing::debug!(target: LOG_TARGET, streams, %offset, "forgot the earlier events of streams");
+            tracing::debug!(streams, %offset, "forgot the earlier events of streams");
             for deletions in receipt_deletions {
                 commands.committer.commit_writes(deletions, &NO_CONTEXT).await?;
             }

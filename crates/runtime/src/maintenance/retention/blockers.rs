@@ -6,7 +6,8 @@
 //! some member has not stored them. [`Blockers`] has the facts that the leader reads once for all entries.
 //! [`blocked_by_saga`] and [`blocked_by_database`] are the two checks that need a lookup for each entry.
 
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{Fault, StreamName};
 use catga_engine::FORGETS_EVENTS;
 use catga_journal::KeptFrom;
@@ -40,7 +41,7 @@ pub(super) struct Blockers {
     pub(super) reports_unchanged: Writes,
     /// The streams in which a subscriber has a failed event, or later events queued ("parked") behind one. Each stream
     /// maps to the name of one such subscriber.
-    dead_letters: VecMap<StreamName, String>,
+    dead_letters: BTreeMap<StreamName, String>,
 }
 
 /// How far the readers of one member have read.
@@ -75,7 +76,7 @@ impl Blockers {
         // here.
         let recorded = recorded_subscribers(journal).await?;
         let reported = members.iter().flat_map(|member| &member.progress.subscribers);
-        let subscribers: VecSet<_> = reported.chain(&recorded).collect();
+        let subscribers: BTreeSet<_> = reported.chain(&recorded).collect();
         let mut dead_letters = Vec::new();
         for subscriber in subscribers {
             let streams = streams_with_dead_letters(journal, subscriber).await?;
@@ -88,7 +89,7 @@ impl Blockers {
             held_time: HeldTime::read(journal).await?,
             members,
             reports_unchanged,
-            dead_letters: VecMap::from_iter(dead_letters),
+            dead_letters: BTreeMap::from_iter(dead_letters),
         })
     }
 

@@ -18,8 +18,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::maintenance::own_effect;
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::compaction";
-
 /// How long a node waits before its first pass, and how often a follower checks whether it has become the leader.
 const START_DELAY: Duration = Duration::from_secs(60);
 
@@ -96,12 +94,12 @@ impl Compactions {
         let writes = Writes { records, conditions, ..Writes::default() };
         match own_effect::commit(&self.0, writes, None).await {
             Ok(Verdict::Counted { .. }) => {
-                tracing::info!(target: LOG_TARGET, %first, %last, "requested the compaction of a history segment");
+                tracing::info!(%first, %last, "requested the compaction of a history segment");
             }
             // A condition has failed, because another leader has requested a compaction meanwhile.
             Ok(_) => {}
             Err(fault) => {
-                tracing::warn!(target: LOG_TARGET, %first, %fault, "cannot request a compaction; retrying later")
+                tracing::warn!(%first, %fault, "cannot request a compaction; retrying later")
             }
         }
         self.capped(REQUEST_PAUSE)

@@ -17,8 +17,6 @@ use super::progress::ReaderProgress;
 use super::queue::RetentionQueues;
 use crate::FindingCode;
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::retention::forgetting";
-
 /// How long a due entry may be blocked before the leader raises a finding.
 const WARN_AFTER: Duration = Duration::from_hours(7 * 24);
 
@@ -58,7 +56,7 @@ impl Retention {
             if let Some(why) = why_blocked {
                 // Only the first blocked entry is logged, since there may be very many.
                 if blocked == 0 {
-                    tracing::debug!(target: LOG_TARGET, stream = %entry.stream, why, "cannot forget events yet");
+                    tracing::debug!(stream = %entry.stream, why, "cannot forget events yet");
                 }
                 blocked = blocked.saturating_add(1);
                 if Duration::from_millis(checked_at_ms.saturating_sub(entry.due_ms)) >= WARN_AFTER {

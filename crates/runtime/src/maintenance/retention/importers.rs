@@ -7,9 +7,9 @@
 //! keeps the cursor until an operator removes the importer. An importer that is declared with `from_now` skips the
 //! events from before its first read. The source then also records where that importer's copy of the events starts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -32,7 +32,7 @@ pub(crate) const RECORD_INTERVAL: Duration = Duration::from_secs(60);
 /// For each importer, the time at which this node last recorded its cursor. The map needs no size limit, since the
 /// program lists the callers that may import.
 #[derive(Debug, Default)]
-pub(crate) struct Importers(Mutex<VecMap<String, Duration>>);
+pub(crate) struct Importers(Mutex<BTreeMap<String, Duration>>);
 
 /// Where an importer that is declared with `from_now` has started to copy events.
 #[derive(Clone, PartialEq, Message)]

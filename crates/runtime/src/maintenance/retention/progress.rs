@@ -13,8 +13,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::retention::progress";
-
 /// A report's key is this prefix, followed by the member's name.
 pub(super) const REPORTS: &str = "catga.agenda/progress/";
 
@@ -63,7 +61,7 @@ pub(crate) async fn withdraw_report(commands: &Commands) {
     // The removal fails while the journal is full, for example. The node starts anyway: if a view then misses an event,
     // a finding reports that.
     if let Err(fault) = withdraw.await {
-        tracing::warn!(target: LOG_TARGET, %fault, "cannot withdraw this node's report of what it has read");
+        tracing::warn!(%fault, "cannot withdraw this node's report of what it has read");
     }
 }
 

@@ -10,11 +10,11 @@
 //!
 //! At the first start after a restore, this file also closes the sessions of the nodes that ran at the backup.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode};
 use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -26,8 +26,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::maintenance::own_effect;
 use crate::{MemberState, MemberStatus};
-
-const LOG_TARGET: &str = "catga_runtime::upkeep::engine_upgrade";
 
 /// The time between two looks at the members.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,7 +63,7 @@ impl EngineUpgrade {
                 && let Some(removed) =
                     absent.expired(&node.journal.nodes(), &members, node.host.now())
             {
-                tracing::info!(target: LOG_TARGET, node = %removed, "the node is no longer a member: closing its session");
+                tracing::info!(node = %removed, "the node is no longer a member: closing its session");
                 self.commit(Directive::CloseSession { node: removed.to_string() }).await;
             }
         }
@@ -107,7 +105,7 @@ impl EngineUpgrade {
     /// Tries once to activate the engine version `to`.
     pub(super) async fn activate(&self, to: u32) {
         let from = self.0.node.journal.engine().active;
-        tracing::info!(target: LOG_TARGET, from, to, "all members support a newer engine version: activating it");
+        tracing::info!(from, to, "all members support a newer engine version: activating it");
         self.commit(Directive::RaiseEngine { to }).await;
     }
 
@@ -124,10 +122,10 @@ impl EngineUpgrade {
         match committed.await {
             Ok(Verdict::Counted { .. }) => {}
             Ok(verdict) => {
-                tracing::warn!(target: LOG_TARGET, ?verdict, "the engine rejected a directive")
+                tracing::warn!(?verdict, "the engine rejected a directive")
             }
             Err(fault) => {
-                tracing::debug!(target: LOG_TARGET, %fault, "cannot commit a directive; trying again")
+                tracing::debug!(%fault, "cannot commit a directive; trying again")
             }
         }
     }
@@ -148,7 +146,7 @@ pub(super) fn next_version(members: &[MemberStatus], engine: EngineVersions) -> 
 #[derive(Debug, Default)]
 struct AbsentNodes {
     /// The monotonic time at which this leader first noticed the absence of each node.
-    since: VecMap<Arc<str>, Duration>,
+    since: BTreeMap<Arc<str>, Duration>,
 }
 
 impl AbsentNodes {

@@ -20,8 +20,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::{MemberState, MemberStatus};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::new_journal";
-
 /// The longest time between two looks at the members, while a start waits for the activation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -95,7 +93,7 @@ pub(crate) async fn activate_version(commands: &Arc<Commands>) -> Result<(), Fau
             && is_new(journal).await
             && let Err(fault) = upgrade.activate().await
         {
-            tracing::warn!(target: LOG_TARGET, %fault, "cannot activate the engine version of this build; trying again");
+            tracing::warn!(%fault, "cannot activate the engine version of this build; trying again");
         }
         return Ok(());
     };

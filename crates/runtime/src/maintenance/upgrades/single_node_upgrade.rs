@@ -25,8 +25,6 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::maintenance::own_effect;
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::single_node_upgrade";
-
 /// The length of the trial, during which the former build can still open the data.
 const TRIAL: Duration = Duration::from_secs(24 * 3600);
 
@@ -105,7 +103,7 @@ impl SingleNodeUpgrade {
         let since_ms = match running_trial {
             Some(trial) => trial.since_ms,
             None => {
-                tracing::info!(target: LOG_TARGET,
+                tracing::info!(
                     engine_version = supported,
                     hours = TRIAL.as_secs() / 3600,
                     "a newer engine version will be activated; until then the former build can open the data"
@@ -132,7 +130,7 @@ impl SingleNodeUpgrade {
         let engine = self.commands.node.journal.engine();
         let writes = activation_writes(&self.commands, engine.supported).await?;
         self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;
-        tracing::info!(target: LOG_TARGET,
+        tracing::info!(
             from = engine.active,
             to = engine.supported,
             "activated the engine version: builds that do not support it cannot open the data"

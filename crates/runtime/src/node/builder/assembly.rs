@@ -15,7 +15,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use catga_config::Settings;
-use catga_core::sorted::sort;
 use catga_core::{
     Each, Event, Layer, Message, PersonCipher, Registry, Request, Scope, Service, Stack, Subscriber,
 };
@@ -288,10 +287,10 @@ impl Assembly {
 
         // The names are sorted, since peers look them up by binary search.
         announcement.schedules.extend(self.schedules.iter().map(|schedule| schedule.name.clone()));
-        sort(&mut announcement.schedules);
+        announcement.schedules.sort();
         let subscribers = self.subscriptions.cluster_wide_names();
         announcement.subscribers.extend(subscribers.map(ToOwned::to_owned));
-        sort(&mut announcement.subscribers);
+        announcement.subscribers.sort();
 
         announcement.set_origin(&self.subscriber_crates, build);
         announcement

@@ -23,8 +23,6 @@ use crate::sagas::operators::incident::IncidentRun;
 use crate::sagas::replay_run;
 use crate::{Backend, Node, Parts, Rehearsal, StartError, StartFault};
 
-const LOG_TARGET: &str = "catga_runtime::node::builder::start";
-
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Opens the journal and starts the node. Returns once all projections and tables have caught up.
     ///
@@ -119,7 +117,7 @@ impl UntypedBuilder {
             let started = match select(start, pin!(signals.next())).await {
                 Either::Left((started, _)) => started,
                 Either::Right(_) => {
-                    tracing::info!(target: LOG_TARGET,
+                    tracing::info!(
                         "stopping: the process got a signal before the node had started"
                     );
                     if program_handles_signals {
@@ -232,7 +230,7 @@ fn report_unused_layers(unused_layers: UnusedLayers, assembly: &mut Assembly) {
     }
 
     for finding in &findings {
-        tracing::error!(target: LOG_TARGET, "{finding}");
+        tracing::error!("{finding}");
     }
     assembly.checks.add(Arc::new(move || Some(findings.clone())));
 }

@@ -5,10 +5,10 @@
 //! errors of the start.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{
     Aggregate, Contract, ContractList, IndexName, Message, Offset, Projection, Table, TableBackend,
     TableProjection, TypeMap, View, ViewCell, ViewSet,
@@ -88,7 +88,7 @@ pub struct Wiring {
     pub(crate) indexes: Vec<IndexName>,
     pub(crate) tenants: TenantRules,
     /// For each message name, the Rust type that has claimed the name first.
-    message_types: VecMap<&'static str, MessageType>,
+    message_types: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients, and those of [`Builder::requires`](crate::Builder::requires).
     required_contracts: Vec<RequiredContract>,
     /// Tracks which views each service can read, either directly or by querying other services.
@@ -124,7 +124,7 @@ impl Default for Wiring {
             inventory: Inventory::default(),
             indexes: Vec::new(),
             tenants: TenantRules::default(),
-            message_types: VecMap::new(),
+            message_types: BTreeMap::new(),
             required_contracts: Vec::new(),
             views: ViewReach::default(),
             node: Late::unset(),

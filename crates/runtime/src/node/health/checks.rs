@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Timestamp, panic_message};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -24,7 +23,7 @@ pub(crate) type Check = Arc<dyn Fn() -> Option<Vec<Finding>> + Send + Sync>;
 pub(crate) struct Checks {
     registered: Mutex<Vec<Check>>,
     /// When each of the current findings was first seen.
-    start_times: Mutex<VecMap<FindingId, Timestamp>>,
+    start_times: Mutex<BTreeMap<FindingId, Timestamp>>,
 }
 
 /// Identifies a finding across calls. The message is left out, since it may contain numbers that change.

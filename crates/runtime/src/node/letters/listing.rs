@@ -4,10 +4,9 @@
 //! be a million of them, while a subscriber has at most `limits.dead_letters`.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 
-use catga_core::sorted::{VecSet, sort_by_key};
 use catga_core::{Fault, FaultCode, Offset, Timestamp};
 use catga_host::BoxFuture;
 
@@ -58,7 +57,7 @@ impl<'a> Letters<'a> {
                 ControlFlow::Continue(())
             };
             self.walk(None, &mut add).await?;
-            sort_by_key(&mut groups.all, |group| Reverse(group.count));
+            groups.all.sort_by_key(|group| Reverse(group.count));
             Ok(groups.all)
         })
     }
@@ -138,7 +137,7 @@ impl<'a> Letters<'a> {
                     }
                     let mut letters = events_of(&queue).await?;
                     letters.retain(|letter| Some(id_of(&queue, letter).rank()) >= from);
-                    sort_by_key(&mut letters, |letter| (letter.position.offset, letter.index));
+                    letters.sort_by_key(|letter| (letter.position.offset, letter.index));
                     for letter in letters {
                         if is_last(self.describe_event(&queue, letter)) {
                             return Ok(());
@@ -170,14 +169,14 @@ impl<'a> Letters<'a> {
     {
         let node = self.node;
         let own = node.0.subscriptions.cluster_wide_names();
-        let subscribers = VecSet::from_iter(own.chain(recorded.iter().map(String::as_str)));
+        let subscribers = BTreeSet::from_iter(own.chain(recorded.iter().map(String::as_str)));
         let mut queues =
             Vec::from_iter(subscribers.iter().map(|name| EventQueue::of_subscriber(node, name)));
 
         // The list of a table waits until the table has caught up. So skip the tables without dead letters, or each
         // table that is being rebuilt would delay the whole list.
         let failing = node.0.tables.dead_letters().filter(|(_, count)| *count > 0);
-        let tables = VecSet::<&str>::from_iter(failing.map(|(name, _)| name));
+        let tables = BTreeSet::<&str>::from_iter(failing.map(|(name, _)| name));
         queues.extend(tables.iter().filter_map(|name| EventQueue::of_table(node, name).ok()));
 
         queues.retain(|queue| self.has_source(queue.name()) && self.has_kind(self.kind_of(queue)));

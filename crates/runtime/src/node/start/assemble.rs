@@ -34,8 +34,6 @@ use crate::views::tables::Tables;
 use crate::views::tables::watch::TableWatch;
 use crate::{Node, OpenListener};
 
-const LOG_TARGET: &str = "catga_runtime::node::builder::assembly";
-
 impl Assembly {
     /// Makes the node, which takes over `tasks`. A subscriber that has no cursor yet begins after the offset `now`.
     pub(super) fn into_node(
@@ -55,7 +53,7 @@ impl Assembly {
         let table_watch = self.spawn_readers(&commands, now, &mut tasks);
         let leases = Leases::new(jobs.scheduler.clone());
         tasks.push(context.host.spawn("leases", Box::pin(leases.clone().run())));
-        tracing::info!(target: LOG_TARGET, node = %context.name, log = context.journal.guarantees().log, "started");
+        tracing::info!(node = %context.name, log = context.journal.guarantees().log, "started");
 
         let node = Arc::new(NodeInner {
             context,

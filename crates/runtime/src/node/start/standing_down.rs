@@ -11,8 +11,6 @@ use futures_util::future::{Either, select};
 
 use crate::base::peers::PeerCalls;
 
-const LOG_TARGET: &str = "catga_runtime::node::builder::standing_down";
-
 /// The time between two checks of the leadership. It is longer than a healthy database takes to open a table, so a
 /// normal start transfers nothing.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
@@ -30,7 +28,7 @@ pub(super) async fn without_leading<T>(
             host.sleep(CHECK_INTERVAL).await;
             if let Some(to) = successor(peers, name) {
                 let error = peers.change(MembershipChange::Lead(to.clone())).await.err();
-                tracing::warn!(target: LOG_TARGET, %to, ?error, "passing the leadership on, since the views are not open");
+                tracing::warn!(%to, ?error, "passing the leadership on, since the views are not open");
             }
         }
     };

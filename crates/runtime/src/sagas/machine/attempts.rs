@@ -10,10 +10,8 @@
 //! A retry begins here like a first attempt: [`Attempts::runnable`] returns a failed step or compensation again at the
 //! time that [`retries`](super::retries) has recorded.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
-
-use catga_core::sorted::VecMap;
 
 use super::TxCommand;
 use super::injection::injected_attempt;
@@ -35,7 +33,7 @@ pub(super) const PARALLEL_MAX: usize = 256;
 pub(super) struct Attempts {
     /// The attempts at `saga.run` calls and at commands without a `Tx`, by step. An attempt stays until its end is
     /// recorded.
-    running: VecMap<u32, StepAttempt>,
+    running: BTreeMap<u32, StepAttempt>,
     /// The results of handlers and of waits, in the order in which they are to be recorded.
     pub(super) results: VecDeque<UnrecordedResult>,
     /// True if the function was polled since the machine has last advanced. A call within it may have ended, or it may

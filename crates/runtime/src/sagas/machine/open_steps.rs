@@ -1,7 +1,7 @@
 //! Indexes the steps of a saga that are not completed, by what they wait for. A run may have thousands of steps, and
 //! with this index no decision has to walk them all.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
 
 use crate::sagas::records::event::StepKind;
 use crate::sagas::records::instance::Instance;
@@ -17,17 +17,17 @@ use crate::scheduler::time::Clock;
 #[derive(Debug, Default)]
 pub(super) struct OpenSteps {
     /// The steps that need an attempt at a `saga.run` call, or at a command without a `Tx`.
-    pub(super) external: VecSet<u32>,
+    pub(super) external: BTreeSet<u32>,
     /// The steps that need an attempt at a command with a `Tx`.
-    pub(super) commands: VecSet<u32>,
+    pub(super) commands: BTreeSet<u32>,
     /// The failed steps, as `(journal time of the retry in ms, step)`. At that time, a step returns to `external` or
     /// `commands`.
-    pub(super) retries: VecSet<(u64, u32)>,
+    pub(super) retries: BTreeSet<(u64, u32)>,
     /// The steps whose result arrived while the function was not awaiting them, and was stored in a `Deferred` event.
     /// They complete once the function awaits them.
-    pub(super) deferred: VecSet<u32>,
+    pub(super) deferred: BTreeSet<u32>,
     /// For each [`Clock`], the timers and the running time limits, as `(due time in ms, step)`.
-    pub(super) timers: [VecSet<(i128, u32)>; Clock::ALL.len()],
+    pub(super) timers: [BTreeSet<(i128, u32)>; Clock::ALL.len()],
 }
 
 impl OpenSteps {
@@ -88,7 +88,7 @@ impl OpenSteps {
         }
     }
 
-    fn group_of(&mut self, step: &RecordedStep) -> Option<&mut VecSet<u32>> {
+    fn group_of(&mut self, step: &RecordedStep) -> Option<&mut BTreeSet<u32>> {
         let kind = step.plan.kind();
         if step.deferred.is_some() {
             Some(&mut self.deferred)
@@ -108,7 +108,7 @@ impl OpenSteps {
 /// The steps of `group` that the saga's function awaits. There are none if `function` is `None`: it has not started, it
 /// has ended, or the saga is blocked.
 pub(super) fn awaited_in(
-    group: &VecSet<u32>,
+    group: &BTreeSet<u32>,
     function: Option<&Function>,
 ) -> impl Iterator<Item = u32> {
     // Without a function, this ends at the first step instead of walking the group.

@@ -16,6 +16,7 @@
 //!
 //! No attempt is started while its callee is away, unless the step has its own `Retry`. The attempt stays due.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -23,7 +24,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Position, payload_hash};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -55,11 +55,11 @@ pub(super) struct Purpose {
 /// A saga's attempts in other applications, until their ends are recorded. The keys are the numbers of the steps.
 #[derive(Default)]
 pub(super) struct RemoteCalls {
-    running: VecMap<u32, RunningCall>,
-    ended: VecMap<u32, EndedCall>,
+    running: BTreeMap<u32, RunningCall>,
+    ended: BTreeMap<u32, EndedCall>,
     /// The steps whose withdrawal this machine has tried. A step's first withdrawal is sent at once, even if a later
     /// retry time is recorded, since that time may belong to the failed call and not to the withdrawal.
-    tried_withdrawals: VecSet<u32>,
+    tried_withdrawals: BTreeSet<u32>,
     /// The callees for which [`start`](Self::start) has last left out a due attempt.
     pub(super) away: Vec<Callee>,
 }

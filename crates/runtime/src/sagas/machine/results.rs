@@ -17,8 +17,6 @@ use crate::sagas::records::event::{SagaChange, StoredResult};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::upcast::{current_result, stored_result};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::results";
-
 impl Run {
     /// The event that records `result` for `step`. Once the run has an outcome (its function has ended or was
     /// cancelled), `result` comes from the step's compensation.
@@ -62,7 +60,6 @@ impl Run {
         self.sagas.metrics.count_step(outcome);
         let correlation_id = self.context.correlation.as_deref();
         tracing::debug!(
-            target: LOG_TARGET,
             saga = %self.saga.id,
             step = self.saga.history.step(step).plan.label(),
             outcome,

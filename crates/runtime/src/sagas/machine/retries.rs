@@ -34,8 +34,6 @@ use crate::calls::pause_before_timeout;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::replay::function::Function;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::results";
-
 impl Machine {
     /// Records a failed attempt on this node, at `step` or at its compensation, with the time of the next attempt.
     ///
@@ -122,7 +120,6 @@ impl Run {
 
         let correlation_id = self.context.correlation.as_deref();
         tracing::warn!(
-            target: LOG_TARGET,
             saga = %self.saga.id,
             what,
             attempts,

@@ -21,8 +21,6 @@ use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::UnderPolicy;
 use crate::scheduler::time::Now;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::retry_policy";
-
 /// Records a failed attempt at `step` by the step's policy. Returns false, and records nothing, if no policy applies.
 #[cold]
 pub(super) fn apply(
@@ -78,13 +76,11 @@ fn count_attempt(run: &mut Run, step: u32, policy: Retry, error: &JobError, wait
     let correlation_id = run.context.correlation.as_deref();
     if delay.is_some() {
         tracing::warn!(
-            target: LOG_TARGET,
             %saga, what, attempts, error, correlation_id,
             "a step of a saga failed; trying again"
         );
     } else {
         tracing::warn!(
-            target: LOG_TARGET,
             %saga, what, attempts, error, correlation_id,
             "the last attempt at a step of a saga failed"
         );

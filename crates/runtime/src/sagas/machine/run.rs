@@ -23,8 +23,6 @@ use crate::scheduler::Scheduler;
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::time::Now;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::run";
-
 /// The current run of a saga. It contains no futures, so a node that takes over the saga can rebuild it from the
 /// journal.
 pub(crate) struct Run {
@@ -167,7 +165,7 @@ impl Run {
         let attempt = self.saga.failures.attempts(step) + 1;
         let step = history.step(step).plan.label();
         let compensation = history.outcome.is_some();
-        tracing::debug_span!(target: LOG_TARGET, "saga_step", step, compensation, attempt)
+        tracing::debug_span!("saga_step", step, compensation, attempt)
     }
 
     /// The first deferred step that the function now awaits, with its stored result. A step is *deferred* if its result

@@ -7,10 +7,9 @@
 mod reading;
 mod renewal;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::saga::{Action, EventMatcher};
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, Timestamp, payload_hash};
 
 use crate::sagas::records::event::{Plan, StepKind};
@@ -40,7 +39,7 @@ pub(crate) struct Signals {
     /// For each wait that ends in a fault, the time of the cause: the end of the awaited stream, or an event that the
     /// saga may not read because it belongs to another tenant. This time decides whether the fault or a timer comes
     /// first.
-    pub(super) stream_ends: VecMap<u32, Timestamp>,
+    pub(super) stream_ends: BTreeMap<u32, Timestamp>,
     /// The steps of children whose answer the function may have dropped before it began the same child again. The next
     /// read checks whether such an answer held an event, which is then lost.
     pub(super) doubted_children: Vec<u32>,
@@ -77,7 +76,7 @@ impl Signals {
             read_at: now,
             held: Vec::new(),
             has_aliases: false,
-            stream_ends: VecMap::new(),
+            stream_ends: BTreeMap::new(),
             doubted_children: Vec::new(),
         }
     }

@@ -3,7 +3,8 @@
 //! Loading the whole run of each listed saga would be too slow. So this reads the saga's stream backwards, a page at a
 //! time, and stops after the first page that contains an unfinished step. Older unfinished steps may be left out.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use catga_core::{Fault, Offset};
 use catga_journal::Journal;
 
@@ -27,9 +28,9 @@ pub(super) async fn awaited(
         return Ok(Vec::new());
     }
 
-    let mut waits = VecSet::new();
+    let mut waits = BTreeSet::new();
     // Reading backwards, the end of a step comes before its plan.
-    let mut ended_steps = VecSet::new();
+    let mut ended_steps = BTreeSet::new();
     let mut before = Offset(u64::MAX);
     'run: while waits.is_empty() && before.0 > 1 {
         let page = journal.stream_page_before(id.stream(), before, EVENTS_PER_READ).await?;

@@ -5,8 +5,8 @@
 //! a thousand orders, they form one group, and an operator can retry them all at once.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use catga_core::sorted::{VecMap, sort_by_key};
 use catga_core::{Fault, Timestamp};
 use serde::Serialize;
 
@@ -70,7 +70,7 @@ pub struct SagaGroup {
 }
 
 /// The groups by their ids.
-type Groups = VecMap<String, Box<SagaGroup>>;
+type Groups = BTreeMap<String, Box<SagaGroup>>;
 
 impl Sagas<'_> {
     /// Counts and groups the open sagas that pass `filter`, until `is_spent` returns true.
@@ -103,7 +103,7 @@ impl Sagas<'_> {
         let end = self.scan_records(filter, "", is_spent, &mut visit).await?;
 
         let mut groups: Vec<_> = groups.into_values().map(|group| *group).collect();
-        sort_by_key(&mut groups, |group| (group.state == "failing", Reverse(group.count)));
+        groups.sort_by_key(|group| (group.state == "failing", Reverse(group.count)));
         let complete = end.next.is_none() && !has_too_many_causes && groups.len() <= GROUPS_MAX;
         groups.truncate(GROUPS_MAX);
 

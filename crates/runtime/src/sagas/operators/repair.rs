@@ -26,8 +26,6 @@ use crate::scheduler::stored_command::to_stored;
 use crate::scheduler::time::Now;
 use crate::scheduler::{Scheduler, Tasks};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::repair";
-
 /// `retry_blocked_by_code` unblocks at most this many sagas concurrently.
 const BATCH: usize = 256;
 
@@ -158,7 +156,7 @@ impl SagaHandle<'_> {
             Ok(saga.take_writes())
         };
         self.change(request, &mut decide).await?;
-        tracing::info!(target: LOG_TARGET, saga = %self.id, request, "an operator has unblocked a saga");
+        tracing::info!(saga = %self.id, request, "an operator has unblocked a saga");
         Ok(())
     }
 }

@@ -14,8 +14,6 @@ use crate::sagas::records::instance::Instance;
 use crate::sagas::records::remote_step::Settlement;
 use crate::sagas::records::upcast::stored_result;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::settling";
-
 /// Identifies which call to another application is meant by a step index at a given moment.
 ///
 /// The index alone is not enough: it may later refer to the step's compensation, to a repeated call of that
@@ -67,7 +65,7 @@ impl SagaHandle<'_> {
             self.settlement(saga, step, reply)
         };
         self.change("settle", &mut decide).await?;
-        tracing::info!(target: LOG_TARGET, saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
+        tracing::info!(saga = %self.id, step, has_run = reply.is_some(), "an operator has settled a step");
         Ok(())
     }
 

@@ -4,7 +4,8 @@
 //! get separate records. The reason is that every effect of a saga rewrites the saga's record: with a hundred failing
 //! steps in it, one more failed attempt would write a hundred errors again.
 
-use catga_core::sorted::{VecMap, VecSet, sort_by_key};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
 
@@ -27,13 +28,13 @@ pub(crate) struct StepFailures(Option<Box<FailureIndex>>);
 /// The failures of each step, with indexes so that building an effect need not iterate over all of them.
 #[derive(Debug, Default)]
 struct FailureIndex {
-    by_step: VecMap<u32, Box<Failures>>,
+    by_step: BTreeMap<u32, Box<Failures>>,
     /// Pairs of the next attempt's journal time and the step's number.
-    by_time: VecSet<(u64, u32)>,
+    by_time: BTreeSet<(u64, u32)>,
     /// Pairs of the count of failed attempts and the step's number.
-    by_attempts: VecSet<(u64, u32)>,
+    by_attempts: BTreeSet<(u64, u32)>,
     /// The steps whose failures the next effect must write or delete.
-    changed: VecSet<u32>,
+    changed: BTreeSet<u32>,
 }
 
 impl StepFailures {
@@ -82,8 +83,7 @@ impl StepFailures {
     /// The time of the first retry that is not due yet.
     pub(crate) fn next_retry(&self, now: Now) -> Option<Time> {
         let by_time = &self.0.as_ref()?.by_time;
-        let due_count = by_time.partition_point(|(ms, _)| *ms <= now.journal_ms);
-        let (_, step) = by_time.get(due_count)?;
+        let (_, step) = by_time.range((now.journal_ms.checked_add(1)?, 0)..).next()?;
         Some(self.get(*step)?.next_attempt)
     }
 
@@ -172,7 +172,7 @@ impl StepFailures {
         for &(_, step) in index.by_attempts.iter().rev().take(inline_count) {
             record.failures.push(FailingStep { step, failures: *index.by_step[&step].clone() });
         }
-        sort_by_key(&mut record.failures, |failing| failing.step);
+        record.failures.sort_by_key(|failing| failing.step);
     }
 }
 

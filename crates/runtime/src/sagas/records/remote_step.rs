@@ -17,7 +17,8 @@
 
 mod lost;
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{Offset, Position, Timestamp};
 use prost::Message;
 
@@ -94,7 +95,7 @@ impl Settlement {
 #[derive(Debug, Default)]
 pub(crate) struct SettledSteps {
     /// For each callee, the lowest offset among its answers.
-    pub(crate) first_answers: VecMap<String, u64>,
+    pub(crate) first_answers: BTreeMap<String, u64>,
     /// The events that the sagas in the callees have received.
     pub(crate) got: GotEvents,
     /// The wall time of the last settlement that has added to `got`.

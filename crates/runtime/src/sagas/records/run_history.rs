@@ -11,10 +11,9 @@ mod compensation;
 mod fold;
 mod recorded_step;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::Timestamp;
-use catga_core::sorted::{VecMap, VecSet};
 
 pub use self::compensation::CompensationState;
 pub(crate) use self::recorded_step::RecordedStep;
@@ -39,11 +38,11 @@ pub(crate) struct RunHistory {
     /// `Some` once the saga has ended, which is after its children and its compensations.
     pub(crate) ended_at: Option<Timestamp>,
     /// The steps that have begun a child saga which has not ended yet.
-    pub(crate) children: VecSet<u32>,
+    pub(crate) children: BTreeSet<u32>,
     /// True once a step has begun a child, even if that child has ended since.
     pub(crate) has_children: bool,
     /// The steps that were sent to another application, which has not said yet whether it has run them.
-    pub(crate) unsettled: VecSet<u32>,
+    pub(crate) unsettled: BTreeSet<u32>,
     /// What other applications have answered so far; `None` before the first `Settled` event.
     pub(crate) settled: Option<Box<SettledSteps>>,
     /// True once a step or a compensation was sent to another application.
@@ -71,9 +70,9 @@ pub(crate) struct RunHistory {
     /// around the wait, as when a `join` loses a `select`.
     pub(crate) dropped_events: DroppedEvents,
     /// The number of steps with each [identity](RecordedStep::identity).
-    steps_by_identity: VecMap<u64, u32>,
+    steps_by_identity: BTreeMap<u64, u32>,
     /// The last step that has sent each command, by the hash of the command's name.
-    last_commands: VecMap<u64, LastCommand>,
+    last_commands: BTreeMap<u64, LastCommand>,
     /// The most recently completed step.
     last_completed: Option<u32>,
     /// The number of results so far.

@@ -35,7 +35,6 @@ use std::sync::Arc;
 
 use catga_core::StreamName;
 use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
-use catga_core::sorted::{VecMap, VecSet};
 use catga_journal::failpoints::Failpoint;
 
 use self::drops::DropTrials;
@@ -71,9 +70,9 @@ pub(crate) struct Function {
 
     // The requests of the function.
     /// For each request that has a plan, the number of its step.
-    pub(crate) numbers: VecMap<RequestId, u32>,
+    pub(crate) numbers: BTreeMap<RequestId, u32>,
     /// The planned steps that have no result yet and whose futures the function still holds, by step number.
-    pub(crate) open: VecMap<u32, OpenRequest>,
+    pub(crate) open: BTreeMap<u32, OpenRequest>,
     /// The requests that have no plan yet.
     pub(crate) new: BTreeMap<RequestId, Box<StepRequest>>,
     /// The steps in `open` that were already recorded when this `Function` was created. The machine drains this list,
@@ -98,7 +97,7 @@ pub(crate) struct Function {
     /// them again in a replay.
     is_same_build: bool,
     /// The unclaimed steps that the function will still ask for, as a trial has shown. They were not renamed.
-    asked_later: VecSet<u32>,
+    asked_later: BTreeSet<u32>,
     /// The highest `Completion::order` (position among the run's results) that the function has got so far.
     latest_result: Option<u32>,
     /// What `latest_result` was when the function made the first of the requests in `new`.
@@ -173,8 +172,8 @@ impl Function {
             stream: stream.clone(),
             job: None,
             ids: IdNames::of(history),
-            numbers: VecMap::new(),
-            open: VecMap::new(),
+            numbers: BTreeMap::new(),
+            open: BTreeMap::new(),
             new: BTreeMap::new(),
             resumed: Vec::new(),
             dropped: Vec::new(),
@@ -186,7 +185,7 @@ impl Function {
             undecided: Vec::new(),
             is_in_doubt: false,
             is_same_build: false,
-            asked_later: VecSet::new(),
+            asked_later: BTreeSet::new(),
             latest_result: None,
             result_before_new: None,
             claims: None,

@@ -4,7 +4,8 @@
 //! another key, and cannot recognize a repeated call. So each plan records hashes of the names that were new since the
 //! previous plan, and a later replay or rehearsal can notice that a name was replaced.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{StreamName, payload_hash};
 
 use crate::sagas::records::instance::STEPS_MAX;
@@ -14,7 +15,7 @@ use crate::sagas::records::run_history::RunHistory;
 #[derive(Debug)]
 pub(crate) struct IdNames {
     /// Maps the hash of each known name, recorded or new, to whether the function has asked for it since it started.
-    is_asked: VecMap<u32, bool>,
+    is_asked: BTreeMap<u32, bool>,
     /// The names that no plan has recorded yet.
     new: Vec<NewName>,
 }

@@ -10,11 +10,11 @@
 //! was recorded. And it then claims a later step or ends, without having asked for the recorded input. If the replay
 //! cannot tell, the saga pauses.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest};
-use catga_core::sorted::VecMap;
 
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_input};
 use crate::base::stored_texts::QUOTE;
@@ -78,10 +78,10 @@ pub(super) struct StandIns {
     pub(super) progress: ReplayProgress,
     /// The stand-in timers that the function has not [passed](ReplayProgress::has_passed) yet. Maps the step's number
     /// to the request's digest, which is the requested time.
-    timers: VecMap<u32, u64>,
+    timers: BTreeMap<u32, u64>,
     /// The commands and compensations that stand in, by recorded digest and then by number. The value is the blocker to
     /// return if a later request turns out to have the step's recorded input.
-    commands: VecMap<u64, VecMap<u32, Blocker>>,
+    commands: BTreeMap<u64, BTreeMap<u32, Blocker>>,
 }
 
 impl StandIns {

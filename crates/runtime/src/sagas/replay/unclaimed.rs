@@ -9,7 +9,6 @@ use std::sync::{Arc, OnceLock};
 
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
-use catga_core::sorted::VecSet;
 
 use crate::command::catalog::Catalog;
 use crate::command::payload_order::{PayloadOrder, tuples_differ};
@@ -285,7 +284,7 @@ impl UnclaimedSteps {
     }
 
     /// The numbers of all unclaimed steps.
-    pub(super) fn all(&self) -> VecSet<u32> {
+    pub(super) fn all(&self) -> BTreeSet<u32> {
         self.by_input.iter().map(IndexKey::number).collect()
     }
 

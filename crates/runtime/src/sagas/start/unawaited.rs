@@ -17,8 +17,6 @@ use crate::sagas::records::id::SagaId;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::unawaited";
-
 /// The ways in which a saga can fail.
 ///
 /// No other cancel or rejection counts as a failure, since an operator or the program has decided on it.
@@ -87,7 +85,7 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
             format!("saga {id}, which a send has begun, has failed {how}; see `sagas show`");
         // Each failure is also logged, since the finding names only the last saga of each command.
         let correlation_id = began.context.correlation.as_deref();
-        tracing::warn!(target: LOG_TARGET, correlation_id, "{message}");
+        tracing::warn!(correlation_id, "{message}");
         let finding =
             FindingCode::SentSagaFailed.finding(message).with("command", &began.input.name);
         node.findings.raise(finding);

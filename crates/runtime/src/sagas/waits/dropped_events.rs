@@ -15,8 +15,9 @@
 //!
 //! A child saga that has replied counts as a wait too. Its command and input take the place of the event and stream.
 
+use std::collections::BTreeMap;
+
 use catga_core::payload_hash;
-use catga_core::sorted::VecMap;
 
 use crate::sagas::records::event::Plan;
 
@@ -27,7 +28,7 @@ use crate::sagas::records::event::Plan;
 pub(crate) struct DroppedEvents {
     /// For each event type and stream (see [`key_of`]), the last wait that has received such an event. A new wait with
     /// the same key removes the entry.
-    latest: VecMap<u64, CompletedWait>,
+    latest: BTreeMap<u64, CompletedWait>,
     /// The completed waits that no step has outlasted so far, as the orders of their results, ascending.
     not_outlasted: Vec<u32>,
     /// The order of the latest result at the time when the function last dropped a step.

@@ -7,11 +7,10 @@
 //!
 //! A wake-up carries no event. The woken saga searches the stream itself, so a needless wake-up does no harm.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use catga_core::saga::EventMatcher;
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 use parking_lot::Mutex;
@@ -138,7 +137,7 @@ fn names_of(matcher: &EventMatcher) -> Vec<String> {
 #[derive(Debug, Default)]
 pub(crate) struct EventWaits {
     /// The categories of the streams that may have waits. Events of other categories cost no read of a record.
-    categories: Mutex<VecSet<String>>,
+    categories: Mutex<BTreeSet<String>>,
     /// The offset that the node had applied at the first call of [`watch`](Self::watch).
     first_watched: SetOnce<Offset>,
     /// The parts of streams in which waits have found nothing.
@@ -221,9 +220,9 @@ impl EventWaits {
     fn watched_by_stream<'e>(
         &self,
         events: &'e [RecordedEvent],
-    ) -> VecMap<&'e StreamName, Vec<&'e RecordedEvent>> {
+    ) -> BTreeMap<&'e StreamName, Vec<&'e RecordedEvent>> {
         let categories = self.categories.lock();
-        let mut by_stream = VecMap::<_, Vec<_>>::new();
+        let mut by_stream = BTreeMap::<_, Vec<_>>::new();
         for event in events {
             let stream = &event.meta.stream;
             if categories.contains(stream.category()) {

@@ -3,9 +3,8 @@
 //! Suppose a saga waits for `Paid` and is paused, and the payment arrives meanwhile. The saga reads that event only
 //! when it goes on, which may be months later. So retention asks [`saga_needing`] before it forgets events of a stream.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
 
@@ -88,8 +87,8 @@ async fn newest_by_name(
     journal: &dyn Journal,
     stream: &StreamName,
     kept: KeptFrom,
-) -> Result<VecMap<String, EventCursor>, Fault> {
-    let mut newest = VecMap::new();
+) -> Result<BTreeMap<String, EventCursor>, Fault> {
+    let mut newest = BTreeMap::new();
     let mut after = Offset::ZERO;
     loop {
         let page = journal.stream_page(stream, after, PAGE).await?;

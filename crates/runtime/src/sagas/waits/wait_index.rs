@@ -7,10 +7,9 @@
 //!
 //! The index may still have a wait that has ended. So it only selects candidates, and the wait record decides.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Boundary, Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
 
@@ -39,7 +38,7 @@ const AGE_PER_RECORD: usize = 4;
 
 /// The waits on one stream, grouped by the names of the awaited events. The group with an empty list of names has the
 /// waits whose names are not known yet.
-type Waits = VecMap<Vec<String>, BTreeSet<Waiter>>;
+type Waits = BTreeMap<Vec<String>, BTreeSet<Waiter>>;
 
 /// A step that waits for an event. Waiters sort by saga, so the waits of one saga are adjacent.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -100,7 +99,7 @@ impl WaitIndex {
             None => self.list(journal, stream).await?,
         };
         let end = events.last().filter(|event| event.boundary() == Some(Boundary::End));
-        let newest_by_name: VecMap<_, _> =
+        let newest_by_name: BTreeMap<_, _> =
             events.iter().map(|event| (&*event.name, event.meta.position.offset)).collect();
 
         // An event from before a wait needs no wake-up, since a saga reads the stream after it has recorded its wait.

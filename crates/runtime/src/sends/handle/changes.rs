@@ -18,8 +18,6 @@ use crate::scheduler::time::Now;
 use crate::sends::kept_status::{KeptStatus, SendEnd};
 use crate::sends::stored::StoredSend;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::sends::handle";
-
 /// What an operator does to a send.
 pub(super) enum Change {
     /// Makes the send due now, and forgets its failures. It is refused unless an attempt has failed.
@@ -149,7 +147,7 @@ impl<'a> Sends<'a> {
             status.close(name, &scheduler.node, &mut writes);
         }
         scheduler.commands.request_side_effect(writes).await?;
-        tracing::info!(target: LOG_TARGET, send = name, command = send.record.command.name, "discarded a send");
+        tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())
     }
 }

@@ -14,8 +14,6 @@ use crate::Pausable;
 use crate::command::Commands;
 use crate::scheduler::time::Now;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
-
 /// The most missed occurrences that are sent late. Older ones are skipped.
 const MISSED_MAX: usize = 100;
 
@@ -73,7 +71,7 @@ impl CheckedSchedule {
             // A clock that was far ahead has written the record. Continue from now, or the schedule would send nothing
             // until the recorded time really comes.
             let recorded = Timestamp::from_millis(record.upto_ms);
-            tracing::warn!(target: LOG_TARGET, schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
+            tracing::warn!(schedule = self.name, %recorded, "a schedule is ahead of this clock; it continues from now");
             record.upto_ms = now_ms;
         } else if record.cron != self.cron.text && edit.former.is_none() {
             // The schedule is new, or its former expression has no occurrence left.
@@ -130,7 +128,7 @@ impl CheckedSchedule {
         if let Some(from) = cron.after(upto)
             && (is_skipped || from != at)
         {
-            tracing::warn!(target: LOG_TARGET, schedule = self.name, %from, "a schedule skips missed occurrences");
+            tracing::warn!(schedule = self.name, %from, "a schedule skips missed occurrences");
         }
         (!is_skipped).then_some(at)
     }

@@ -38,8 +38,6 @@ use crate::sends::policy::StoredPolicy;
 use crate::sends::{SendRecord, SendRuntime};
 use crate::{FindingCode, Pausable};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::schedule::firing";
-
 impl CheckedSchedule {
     /// [`run`](Self::run) in the form of the function pointer that a schedule stores.
     pub(super) fn run_boxed<'a>(
@@ -159,7 +157,7 @@ impl CheckedSchedule {
         let name = &self.name;
         let message =
             format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
-        tracing::error!(target: LOG_TARGET, schedule = name, %why, "a schedule is stopped");
+        tracing::error!(schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
         scheduler.node.findings.raise(finding);
         pending().await
@@ -188,7 +186,7 @@ impl CheckedSchedule {
         // The record of a saga exists only while the saga is open.
         let watch = journal.watch_records(saga.stream().as_str());
         if journal.record(saga.stream()).await?.is_some() {
-            tracing::info!(target: LOG_TARGET, schedule = self.name, %saga, "a schedule is due and waits for its former saga");
+            tracing::info!(schedule = self.name, %saga, "a schedule is due and waits for its former saga");
         }
         while journal.record(saga.stream()).await?.is_some() {
             watch.changed().await;
@@ -234,7 +232,7 @@ impl CheckedSchedule {
             // task and tries this occurrence again.
             Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
             Err(error) => {
-                tracing::error!(target: LOG_TARGET, schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
+                tracing::error!(schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
                 let name = &self.name;
                 let message =
                     format!("schedule {name} has skipped {at}; send its command by hand: {error}");

@@ -24,8 +24,6 @@ use crate::command::stored::{StoredCommand, StoredContext};
 use crate::sends::remote;
 use crate::sends::saga_start::begin_by_send;
 
-const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
-
 /// The error if a send has no saga key, and a saga with the send's id as its key exists already.
 const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
                            `remembered`; discard this send if it is a duplicate, or retry it to begin another saga";
@@ -165,7 +163,7 @@ impl DueSend<'_> {
     fn report_joined(&self) {
         self.sends.metrics.joined_sagas.inc();
         let record = &self.send.record;
-        tracing::info!(target: LOG_TARGET,
+        tracing::info!(
             command = record.command.name.as_str(),
             key = record.key.as_deref(),
             correlation_id = self.context.correlation.as_deref(),

@@ -11,8 +11,6 @@ use crate::base::supervisor::{Setback, Subject};
 use crate::scheduler::failures::Failures;
 use crate::sends::{SendRecord, SendRuntime};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::sends::worker";
-
 /// The details of a send that are needed to report one attempt. It does not borrow the send's record, since the record
 /// is consumed when a failure is stored.
 pub(super) struct AttemptReport<'a> {
@@ -40,7 +38,7 @@ impl<'a> AttemptReport<'a> {
     /// Reports a send that was dropped because it has expired.
     pub(super) fn expired(&self) {
         self.sends.metrics.count_attempt("expired");
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(
             send = self.name,
             command = self.command,
             correlation_id = self.context.correlation.as_deref(),
@@ -56,7 +54,7 @@ impl<'a> AttemptReport<'a> {
 
     /// Logs the `rejection` of the handler, since no caller receives it.
     pub(super) fn log_rejection(&self, rejection: &str) {
-        tracing::info!(target: LOG_TARGET,
+        tracing::info!(
             send = self.name,
             command = self.command,
             rejection,
@@ -97,7 +95,7 @@ impl<'a> AttemptReport<'a> {
         let attempts = failures.attempts;
         let correlation_id = self.context.correlation.as_deref();
         if is_retried {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 send,
                 command,
                 attempts,
@@ -106,7 +104,7 @@ impl<'a> AttemptReport<'a> {
                 "a send failed; trying again"
             );
         } else {
-            tracing::error!(target: LOG_TARGET,
+            tracing::error!(
                 send,
                 command,
                 attempts,

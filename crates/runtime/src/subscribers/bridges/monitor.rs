@@ -2,11 +2,11 @@
 //!
 //! It also carries an operator's `subscribers skip NAME` to the messages or events that the bridge is retrying.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use catga_broker::TableBacklog;
-use catga_core::sorted::VecMap;
 use parking_lot::Mutex;
 
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
@@ -16,7 +16,7 @@ use crate::{SubscriberState, SubscriberStatus};
 #[derive(Debug, Default)]
 pub(crate) struct BridgeMonitor {
     /// The lanes, by the name under which each is supervised.
-    lanes: Mutex<VecMap<String, Lane>>,
+    lanes: Mutex<BTreeMap<String, Lane>>,
     /// The flag that the next skip sets. All [`RetriedItem`]s that are not skipped yet share it. If there are no such
     /// items, the `Weak` cannot be upgraded, and there is nothing to skip.
     skip_flag: Mutex<Weak<AtomicBool>>,

@@ -34,8 +34,6 @@ use crate::subscribers::is_failure_wanted;
 use crate::subscribers::renames::event_names::EventNames;
 use crate::subscribers::renames::past_cursors::PastCursors;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::recording";
-
 /// The maximum number of processed events before the cursor is recorded. A failover redelivers up to this many. An
 /// outbox may repeat more, since it checks this limit only between its calls to the broker.
 const BATCH: usize = 64;
@@ -152,7 +150,7 @@ impl Recorder<'_> {
             let attempts = failed.attempts;
             let error = &*failed.last_error;
             let correlation_id = event.meta.correlation.as_deref();
-            tracing::error!(target: LOG_TARGET, subscriber, %position, attempts, error, correlation_id, "delivery gave up: the event is a dead letter");
+            tracing::error!(subscriber, %position, attempts, error, correlation_id, "delivery gave up: the event is a dead letter");
         }
 
         if next.queue().is_empty() {

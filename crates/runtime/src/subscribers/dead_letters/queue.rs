@@ -27,10 +27,10 @@
 //! three streams have one, which is enough to alert operators. Further events stay deferred instead, for up to
 //! `limits.retry_period`. New events are still attempted, so a few bad events never stop the other streams.
 
+use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 
-use catga_core::sorted::VecSet;
 use catga_core::{RecordedEvent, StreamName, Timestamp};
 
 use super::parked::{Parked, ParkedRange};
@@ -208,7 +208,7 @@ impl DeadLetterQueue {
 
     /// True if at least [`OUTAGE_STREAMS`] different streams have a failed event that meets `condition`.
     fn is_true_in_several_streams(&self, condition: fn(&FailedEvent) -> bool) -> bool {
-        let mut streams = VecSet::new();
+        let mut streams = BTreeSet::new();
         for entry in &self.entries {
             if entry.dead_letter.as_ref().is_some_and(condition) {
                 streams.insert(&entry.stream);

@@ -7,10 +7,10 @@
 //! After a slow failure the owner is therefore *impatient* for a while. It starts each attempt in a task, waits for it
 //! only briefly, and then goes on with other streams. An attempt that keeps conflicting moves to a task too.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, RecordedEvent};
 use catga_host::{AbortOnDrop, Host, timeout};
 use tokio::sync::futures::Notified;
@@ -34,9 +34,9 @@ pub(crate) const BLOCKING_TIME_MAX: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct Retries {
     /// The time of the next attempt at each failed event. An event without an entry is due at once.
-    due_at: VecMap<EventPosition, Duration>,
+    due_at: BTreeMap<EventPosition, Duration>,
     /// The attempts that continue in tasks, by their event.
-    tasks: VecMap<EventPosition, RunTask>,
+    tasks: BTreeMap<EventPosition, RunTask>,
     /// Notified when an attempt in a task has ended. The window, which delivers the events of a subscriber with a
     /// `concurrency`, notifies it too.
     pub(crate) finished: Arc<Notify>,

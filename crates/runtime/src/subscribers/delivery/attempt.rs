@@ -16,8 +16,6 @@ use crate::base::work_error::WorkError;
 use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
 use crate::subscribers::cursors::progress::SubscriberProgress;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::delivery";
-
 impl OwnershipEpoch<'_> {
     /// Makes attempt number `attempt` at `event`, counted from 1. If it succeeds, `next` becomes the subscriber's
     /// progress (its cursor and its queue of failed events).
@@ -98,7 +96,7 @@ impl OwnershipEpoch<'_> {
 
     /// Retries the events that have failed during an outage, since a delivery has succeeded again.
     fn end_outage(&mut self) {
-        tracing::info!(target: LOG_TARGET,
+        tracing::info!(
             subscriber = self.owner.subscription.name,
             "the outage is over: retrying its events"
         );

@@ -26,8 +26,6 @@ use crate::base::work_error::WorkError;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::dead_letters::queue::FailedEvent;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::processing";
-
 /// The delay between the attempts at a deferred event during an outage of the node's own parts, such as the journal or
 /// a view.
 const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
@@ -65,7 +63,7 @@ impl OwnershipEpoch<'_> {
                 if waits_for_outage(owner, &error, before.at) =>
             {
                 self.retries.last_probe = Some(position);
-                tracing::debug!(target: LOG_TARGET, subscriber = owner.subscription.name, %error, "delivery postponed");
+                tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
                 let wait = OUTAGE_INTERVAL.max(error.hints.wait());
                 self.retries.postpone(position, owner.host().now().saturating_add(wait));
                 return Ok(());

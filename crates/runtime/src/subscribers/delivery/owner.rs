@@ -14,12 +14,12 @@
 //! | `Draining`, for a shutdown            | the task ends                   |
 //! | `JournalClosed`                       | the task ends                   |
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, RecordedEvent, Timestamp};
 use catga_host::{Host, timeout};
 use catga_journal::{Journal, Watermark};
@@ -50,7 +50,7 @@ pub(crate) struct Owner {
     pub(crate) work: Work,
     /// If the subscriber was renamed, this says which events were first attempted under an earlier name. There is an
     /// entry for the current name and for each `past_name`. The map is shared with the attempts that run in tasks.
-    pub(crate) former_names: Arc<Mutex<VecMap<&'static str, FormerNames>>>,
+    pub(crate) former_names: Arc<Mutex<BTreeMap<&'static str, FormerNames>>>,
     /// The number of ownership changes before this round. The next change ends the round.
     ownership_changes: Offset,
     /// The round also ends when [`Subscription::interruptions`] reaches this value. An operator's pause or a shutdown

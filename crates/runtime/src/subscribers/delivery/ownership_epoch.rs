@@ -48,8 +48,6 @@ use crate::subscribers::dead_letters::retries::Retries;
 use crate::subscribers::renames::handover::take_over;
 use crate::subscribers::renames::other_names;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::ownership_epoch";
-
 /// One period in which this node owns a subscriber.
 pub(crate) struct OwnershipEpoch<'o> {
     pub(crate) owner: &'o Owner,
@@ -112,7 +110,7 @@ impl<'o> OwnershipEpoch<'o> {
         if matches!(reason, StopReason::Draining)
             && let Err(why) = Box::pin(epoch.drain(window)).await
         {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 subscriber,
                 ?why,
                 "cannot record the cursor; the next owner repeats deliveries"

@@ -23,8 +23,6 @@ use crate::base::supervisor::Work;
 use crate::subscribers::{SubscriberAdmin, Subscription};
 use crate::{HistoryCursor, SubscriberState, SubscriberStatus};
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::pause";
-
 /// Why a subscriber pauses on a node that was started with `CATGA_HOLD_JOBS`, which stops all background jobs.
 pub(crate) const HELD: &str = "the jobs of this node are held";
 
@@ -154,7 +152,7 @@ impl Subscription {
 
         let is_skipped = skippable.end();
         if is_skipped {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 subscriber = self.name,
                 event = place,
                 correlation_id,
@@ -169,13 +167,13 @@ impl Subscription {
     pub(crate) async fn postpone(&self, attempts: u32, error: &str, wait: impl Future) -> bool {
         let error = error.to_string();
         let skippable = Skippable::new(&self.skip, Skip::Possible);
-        tracing::debug!(target: LOG_TARGET, subscriber = self.name, error, "delivery postponed");
+        tracing::debug!(subscriber = self.name, error, "delivery postponed");
         self.status.lock().state = SubscriberState::Retrying { attempts, error };
         unless(self.resumed.notified(), wait).await;
 
         let is_skipped = skippable.end();
         if is_skipped {
-            tracing::warn!(target: LOG_TARGET, subscriber = self.name, "an operator skips the postponed event");
+            tracing::warn!(subscriber = self.name, "an operator skips the postponed event");
         }
         is_skipped
     }
@@ -197,7 +195,7 @@ impl Subscription {
     pub(crate) fn retrying(&self, event: &RecordedEvent, attempt: u32, error: &str) {
         let position = event.meta.position;
         let correlation_id = event.meta.correlation.as_deref();
-        tracing::warn!(target: LOG_TARGET, subscriber = self.name, %position, attempt, error, correlation_id, "delivery failed");
+        tracing::warn!(subscriber = self.name, %position, attempt, error, correlation_id, "delivery failed");
 
         let error = error.to_owned();
         let state = &mut self.status.lock().state;
@@ -214,7 +212,7 @@ impl Subscription {
 
     /// Logs a pause, and sets the status to `Paused`.
     fn report_pause(&self, error: String, correlation_id: Option<&str>) {
-        tracing::error!(target: LOG_TARGET, subscriber = self.name, error, correlation_id, "subscriber paused");
+        tracing::error!(subscriber = self.name, error, correlation_id, "subscriber paused");
         self.status.lock().state = SubscriberState::Paused { error };
     }
 }

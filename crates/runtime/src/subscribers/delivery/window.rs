@@ -13,10 +13,9 @@
 
 mod slot;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset};
 use catga_host::BoxFuture;
 use parking_lot::Mutex;
@@ -54,7 +53,7 @@ pub(crate) struct Concurrency {
     pub(super) new_window: fn(usize) -> Box<dyn Lookahead>,
     /// Events that were delivered, but not yet recorded when their window finished, because an earlier event of the
     /// same effect was still unprocessed. The next window does not deliver them again.
-    unrecorded: Mutex<VecSet<EventPosition>>,
+    unrecorded: Mutex<BTreeSet<EventPosition>>,
 }
 
 /// The interface of a [`Window`]. It is a trait, so that the window's code is left out of a program in which no

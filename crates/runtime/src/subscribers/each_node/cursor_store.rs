@@ -17,12 +17,12 @@
 #[cfg(test)]
 mod fuzz;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::sorted::VecMap;
 use catga_core::{Offset, payload_hash};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole, write_whole};
@@ -31,8 +31,6 @@ use prost::Message;
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_be_temporary};
 use crate::subscribers::cursors::cursor::Cursor;
 use crate::subscribers::renames::former_names::FormerNames;
-
-const LOG_TARGET: &str = "catga_runtime::read::subscription::cursor_store";
 
 const EXTENSION: &str = ".cursor";
 
@@ -124,7 +122,7 @@ impl CursorStore {
             // The file is damaged for good, so go on without former names. The only consequence is that events from
             // before the handover get other idempotency keys.
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, subscriber, %error, "events that were handed over get the keys of the new name");
+                tracing::warn!(subscriber, %error, "events that were handed over get the keys of the new name");
                 None
             }
         };
@@ -176,7 +174,7 @@ impl CursorStore {
     }
 
     /// The cursor files of all subscribers other than `names`, by the name of their subscriber. Blocks the thread.
-    pub(crate) fn others(&self, names: &[&str]) -> Result<VecMap<String, PathBuf>, SegmentError> {
+    pub(crate) fn others(&self, names: &[&str]) -> Result<BTreeMap<String, PathBuf>, SegmentError> {
         let any_file_in_dir = self.cursors.path("");
         let files = self.cursors.others(names)?;
         let name_and_path = |file: String| (name_of(&file), any_file_in_dir.with_file_name(&file));

@@ -33,8 +33,6 @@ use crate::subscribers::cursors::cursor::{Cursor, ProcessedRange};
 use crate::subscribers::renames::former_names::FormerNames;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursor";
-
 /// A write of the cursor is requested once it has passed this many effects that have no event for the subscriber. That
 /// limits how many effects a restart has to read again.
 const SKIPPED_MAX: u64 = 65_536;
@@ -117,7 +115,7 @@ impl NodeCursor {
                 None
             }
             Ok(Some((file, cursor))) => {
-                tracing::info!(target: LOG_TARGET, subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
+                tracing::info!(subscriber, offset = %cursor.upto, "the subscriber continues after its cursor");
                 is_new = false;
                 // Keep using the file only if the marker exists, which proves that the file was created durably.
                 // Otherwise the sync of its directory entry may have failed, and repeating a failed sync proves
@@ -136,11 +134,11 @@ impl NodeCursor {
                 None
             }
             Ok(None) => {
-                tracing::info!(target: LOG_TARGET, subscriber, %offset, "the subscriber is new on this node");
+                tracing::info!(subscriber, %offset, "the subscriber is new on this node");
                 Some(beginning)
             }
             Err(error @ ReadError::OtherIncarnation(_)) => {
-                tracing::warn!(target: LOG_TARGET, subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
+                tracing::warn!(subscriber, %offset, %error, "the subscriber starts again: its cursor is not used");
                 Some(beginning)
             }
             // The error may be temporary, so the start fails and can be repeated. A full disk is the exception: a node
@@ -172,7 +170,7 @@ impl NodeCursor {
         if this.save(SaveMode::WriteAndSync).await
             && let Err(error) = this.store.remember(key, began).await
         {
-            tracing::warn!(target: LOG_TARGET, subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
+            tracing::warn!(subscriber, %error, "cannot note that the subscriber has a cursor; the next start tries again");
         }
         Ok(this)
     }
@@ -326,13 +324,13 @@ impl NodeCursor {
         let previous_error = mem::replace(&mut self.current.lock().error, error.clone());
         let subscriber = self.key.subscriber;
         match (error, previous_error) {
-            (Some(error), None) => tracing::warn!(target: LOG_TARGET,
+            (Some(error), None) => tracing::warn!(
                 subscriber,
                 error,
                 "cannot write the cursor; deliveries continue, and the write is retried each second"
             ),
             (None, Some(_)) => {
-                tracing::info!(target: LOG_TARGET, subscriber, "the cursor is written again")
+                tracing::info!(subscriber, "the cursor is written again")
             }
             _ => {}
         }

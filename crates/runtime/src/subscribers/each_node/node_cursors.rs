@@ -18,8 +18,6 @@ use super::cursor_store::{CursorKey, CursorStore};
 use super::node_cursor::{NodeCursor, SaveMode};
 use crate::subscribers::Subscription;
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::node_cursors";
-
 /// The minimum time between two writes, so that a burst of deliveries causes few of them.
 const WRITE_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -138,7 +136,7 @@ impl NodeCursors {
         let save = async move { _ = cursors.save(SaveMode::WriteAndSync).await };
         let mut saved = host.spawn_thread("cursors", Box::pin(save));
         if timeout(&**host, FINAL_WRITE_WAIT, &mut saved).await.is_err() {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 "the cursors of subscribers were not written within {FINAL_WRITE_WAIT:?}; the next \
                  start may repeat deliveries"
             );

@@ -10,11 +10,11 @@
 //! that the owner does not. That node could be a canary that adds the type, or the last old node while a release
 //! removes it.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, Position};
 use catga_journal::Filter;
 
@@ -39,7 +39,7 @@ struct Watcher<'a> {
     /// The events up to here have been checked.
     checked: Cursor,
     /// The events that an owner has passed over, by the name of their type.
-    passed_over: VecMap<Arc<str>, PassedOver>,
+    passed_over: BTreeMap<Arc<str>, PassedOver>,
 }
 
 /// The positions of the first and the last missed event of one type.
@@ -62,7 +62,7 @@ pub(crate) async fn watch(
         keys: RecordKeys::of(subscription.name),
         owner_events: EventNames::default(),
         checked: Cursor::at(now),
-        passed_over: VecMap::new(),
+        passed_over: BTreeMap::new(),
     };
     loop {
         // Watch the cursor while the owner lacks a type, and otherwise only the record of its event types. Watching the

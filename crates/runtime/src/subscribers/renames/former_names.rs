@@ -5,7 +5,8 @@
 //! called system would send a second mail. So `confirmations` stores the ranges of events whose keys derive from
 //! `mail`.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -92,7 +93,7 @@ impl NamedRange {
 /// Returns `name` as a `&'static str`, which a delivery needs. Each distinct name is leaked once. That costs little,
 /// since all these names were once declared in a program.
 fn interned(name: &str) -> &'static str {
-    static NAMES: Mutex<VecSet<&'static str>> = Mutex::new(VecSet::new());
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock();
     let known = names.iter().copied().find(|known| *known == name);
     let name = known.unwrap_or_else(|| name.to_owned().leak());

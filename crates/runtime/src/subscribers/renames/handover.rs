@@ -20,9 +20,9 @@
 //! records of `mail`, all in one effect. Only `mail`'s link to its successor stays. If a rollback runs `mail` again,
 //! that link tells it where to continue, so it repeats nothing.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
 
@@ -35,8 +35,6 @@ use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
-
-const LOG_TARGET: &str = "catga_runtime::read::subscription::handover";
 
 /// The polling interval while a successor waits for a returning predecessor to copy its cursor; see [`take_over`].
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -132,7 +130,7 @@ async fn apply_link(
             if subscription.siblings().contains(&sibling.name) =>
         {
             if follow == Follow::AllLinks {
-                tracing::warn!(target: LOG_TARGET,
+                tracing::warn!(
                     subscriber,
                     successor = sibling.name,
                     "the subscriber was handed over earlier, and continues at the cursor of its successor"
@@ -154,10 +152,10 @@ async fn apply_link(
             if predecessor.first_passed_over(journal, subscriber, &has_passed).await?.is_some() {
                 // The handover is cancelled, so the health keeps reporting the predecessor as ownerless. If the
                 // operator repeats the request, the rejection names the event.
-                tracing::error!(target: LOG_TARGET, subscriber, predecessor = name, "the handover would drop an event");
+                tracing::error!(subscriber, predecessor = name, "the handover would drop an event");
                 writes.delete(RecordKeys::of(name).successor);
             } else {
-                tracing::info!(target: LOG_TARGET, subscriber, predecessor = name, "taking over a subscriber");
+                tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
                 // `requests_upto` says how far operators' retry and discard requests have been read, and is stale while
                 // the queue is empty. Set it so that all requests since the handover apply to the inherited dead
                 // letters.
@@ -175,7 +173,7 @@ async fn apply_link(
         // without the handover, and the health keeps reporting the predecessor. A new subscriber fails in the next arm
         // instead, since it could repeat the predecessor's work.
         Err(fault) if fault.code() == FaultCode::Unreadable && !next.is_at_beginning() => {
-            tracing::error!(target: LOG_TARGET, subscriber, %fault, "cannot take over a subscriber");
+            tracing::error!(subscriber, %fault, "cannot take over a subscriber");
         }
         Err(fault) => return Err(fault.into()),
     }
@@ -190,7 +188,7 @@ fn continue_after_removal(subscriber: &str, progress: &mut SubscriberProgress, r
     if progress.cursor.upto >= removed_at {
         return;
     }
-    tracing::warn!(target: LOG_TARGET, subscriber, offset = %removed_at, "the subscriber was removed earlier, and continues after its removal");
+    tracing::warn!(subscriber, offset = %removed_at, "the subscriber was removed earlier, and continues after its removal");
     let is_new = progress.is_at_beginning();
     progress.reach(removed_at);
     if is_new {
@@ -209,7 +207,7 @@ async fn resolve_link(
     link_key: &StreamName,
     follow: Follow,
 ) -> Result<Option<LinkTarget>, Fault> {
-    let mut visited = VecSet::from_iter([subscriber.to_owned()]);
+    let mut visited = BTreeSet::from_iter([subscriber.to_owned()]);
     let mut next_link = journal.record(link_key).await?;
     while let Some(link) = next_link {
         let name = String::from_utf8_lossy(&link.value).into_owned();

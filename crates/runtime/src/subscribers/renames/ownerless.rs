@@ -26,8 +26,6 @@ use crate::subscribers::delivery::target::SubscriptionTarget;
 use crate::subscribers::{PAGE, SubscriberAdmin, Subscription, Subscriptions};
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::subscription::ownerless";
-
 /// The minimum time between two reads of all cursors. Without it, each recorded delivery would cause such a read.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -93,7 +91,7 @@ impl ForeignCursors {
                 }
                 // A debug line is enough, since a journal that cannot be read raises a finding itself.
                 Err(fault) => {
-                    tracing::debug!(target: LOG_TARGET, %fault, "cannot list the cursors of subscribers")
+                    tracing::debug!(%fault, "cannot list the cursors of subscribers")
                 }
             }
             commands.node.host.sleep(READ_INTERVAL).await;

@@ -4,10 +4,10 @@
 //! node. `subscribers hand-over mail confirmations` copies its cursor to `confirmations` and deletes the file, and
 //! `subscribers remove mail` only deletes the file. Both affect only the node that gets the request.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, FaultCode};
 use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ use crate::subscribers::{CursorStore, Subscription};
 pub(crate) struct OwnerlessFiles {
     store: CursorStore,
     /// The files by the name of their subscriber. The directory is listed only once, when the node starts.
-    paths: Mutex<VecMap<String, PathBuf>>,
+    paths: Mutex<BTreeMap<String, PathBuf>>,
 }
 
 impl OwnerlessFiles {

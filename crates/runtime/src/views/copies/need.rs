@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::Offset;
-use catga_core::sorted::sort_by_key;
 use catga_journal::RestorePoint;
 
 use super::transfer::{Fetch, RETRY_PAUSE};
@@ -21,8 +20,6 @@ use crate::base::context::NodeContext;
 use crate::command::lineage::Lineage;
 use crate::views::provenance::Origin;
 use crate::views::stored_view::{Contents, CopyError, StoredView, on_thread};
-
-const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::need";
 
 /// A view for which this node needs a copy, because its own files and its journal would leave the view incomplete.
 pub(super) struct CopyNeed<'a> {
@@ -151,7 +148,7 @@ impl<'a> CopyNeed<'a> {
 
             let is_last_round = errors_of_silent.is_empty() || node.host.now() >= wait_until;
             // Sort from worst to best, since `pop_if` takes the last offer first.
-            sort_by_key(&mut offers, |offer| (offer.grade, offer.is_from_follower));
+            offers.sort_by_key(|offer| (offer.grade, offer.is_from_follower));
             while let Some(offer) =
                 offers.pop_if(|offer| is_last_round || offer.grade == Grade::Proven)
             {
@@ -177,7 +174,7 @@ impl<'a> CopyNeed<'a> {
 
     /// Downloads a copy into `dir`, verifies it, and grades it again, since it may differ from the offer.
     async fn download(&self, fetch: &Fetch<'_>, dir: &Path) -> Result<(), CopyError> {
-        tracing::info!(target: LOG_TARGET, member = %fetch.member, "fetching {}", self.view.provenance());
+        tracing::info!(member = %fetch.member, "fetching {}", self.view.provenance());
         match fetch.download(dir).await {
             // Try once more. The member may have restarted during the download, and lost the copy that it was sending.
             // A second download makes it create a new copy.

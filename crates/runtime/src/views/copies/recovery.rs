@@ -29,8 +29,6 @@ use crate::views::stored_view::{
 use crate::views::tables::{TableFile, TableProjector, TableState};
 use crate::{StartFault, ViewStore};
 
-const LOG_TARGET: &str = "catga_runtime::upkeep::view_copies::recovery";
-
 /// How long a start waits for members that do not answer. The wait must be limited: those members may be starting too,
 /// and be waiting for this node in turn.
 const MEMBERS_WAIT: Duration = Duration::from_secs(15);
@@ -261,7 +259,7 @@ impl Recovery {
             (Ok(true), _) => {
                 Probe::RestoredView.report_if(matches!(supply, Supply::Backup));
                 Probe::FetchedView.report_if(matches!(supply, Supply::Members { .. }));
-                tracing::info!(target: LOG_TARGET, "adopted a copy of {name}");
+                tracing::info!("adopted a copy of {name}");
             }
             (Ok(false), _) => {}
             // Refuse to start, since the copy may be intact. If the node ran without it, retention would forget events
@@ -271,11 +269,11 @@ impl Recovery {
             }
             // The files stay, since another release of the program may be able to use them.
             (Err(error), Supply::Backup) => {
-                tracing::warn!(target: LOG_TARGET, %error, dir = %dir.display(), "the restored {name} is not used");
+                tracing::warn!(%error, dir = %dir.display(), "the restored {name} is not used");
                 return Ok(());
             }
             (Err(error), Supply::Members { .. }) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot fetch {name} from a member");
+                tracing::warn!(%error, "cannot fetch {name} from a member");
             }
         }
 

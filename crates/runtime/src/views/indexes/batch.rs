@@ -12,7 +12,6 @@ use catga_journal::failpoints::Failpoint;
 use catga_journal::store::{Changes, Snapshot};
 use prost::Message;
 
-use super::LOG_TARGET;
 use super::definition::AnyState;
 use super::generation::Generation;
 use super::layout::{self, FAILED_STREAMS, StreamRecord};
@@ -197,7 +196,7 @@ impl<'a> Batch<'a> {
             Ok(encoded) => Some(encoded.into()),
             Err(why) => {
                 self.generation.unstored_warning.call_once(|| {
-                    tracing::warn!(target: LOG_TARGET, %stream, why,
+                    tracing::warn!(%stream, why,
                         "an index cannot store this state, so each read and each change folds the whole stream"
                     );
                 });

@@ -20,7 +20,6 @@ use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::Notify;
 
-use super::LOG_TARGET;
 use super::batch::Batch;
 use super::definition::{AnyState, Definition};
 use super::layout::{self, FAILED_STREAMS, StreamRecord};
@@ -131,7 +130,7 @@ impl Generation {
             let effects = applied.get().0.saturating_sub(self.folded.get().0);
             if effects > 2 * SAVE_EFFECTS {
                 let name = self.definition.indexing.name;
-                tracing::info!(target: LOG_TARGET, name, effects, "building indexes; `/health` has the progress");
+                tracing::info!(name, effects, "building indexes; `/health` has the progress");
             }
             self.note_failed_streams(commands, &work).await;
             loop {
@@ -220,7 +219,7 @@ impl Generation {
             "the indexes of `{category}` stopped after offset {after}: {crashes}; correct the fold or the index \
              method, and restart the node"
         );
-        tracing::error!(target: LOG_TARGET, "{message}");
+        tracing::error!("{message}");
         self.stopped.get_or_init(|| Fault::new(FaultCode::ProjectionQuarantined, message)).clone()
     }
 
@@ -343,7 +342,7 @@ impl Generation {
         let category = self.definition.category;
         let message = format!("the indexes of `{category}` are damaged, and are built again");
         if !self.is_retired() {
-            tracing::error!(target: LOG_TARGET, %damage, "{message}");
+            tracing::error!(%damage, "{message}");
         }
         self.retire();
         Fault::new(FaultCode::PositionNotReached, message)

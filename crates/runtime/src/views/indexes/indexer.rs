@@ -15,10 +15,10 @@ use catga_host::{AbortOnDrop, Backoff, BoxFuture, Task, timeout};
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
 
+use super::NodeIndexer;
 use super::definition::Definition;
 use super::generation::Generation;
 use super::slots::{self, Opened};
-use super::{LOG_TARGET, NodeIndexer};
 use crate::base::context::{NodeContext, not_reached};
 use crate::base::named_files::NamedFiles;
 use crate::base::race::unless;
@@ -210,7 +210,7 @@ impl Indexer {
         generations.serving = Some(generation.clone());
         drop(generations);
         self.switches.advance(self.switches.get().next());
-        tracing::debug!(target: LOG_TARGET, name = self.name(), generation.is_inherited, "the indexes have caught up");
+        tracing::debug!(name = self.name(), generation.is_inherited, "the indexes have caught up");
     }
 
     /// Retires `generation`, and removes its files.
@@ -219,7 +219,7 @@ impl Indexer {
         while let Err(error) = generation.store.clear().await {
             // The next start removes an inherited store too, so the new generation must not wait for that.
             if generation.is_inherited {
-                return tracing::warn!(target: LOG_TARGET, %error, "cannot remove former indexes");
+                return tracing::warn!(%error, "cannot remove former indexes");
             }
             commands.node.host.sleep(work.failed(&error)).await;
         }

@@ -25,8 +25,6 @@ use crate::command::Commands;
 use crate::history::is_retried_read;
 use crate::views::provenance::Provenance;
 
-const LOG_TARGET: &str = "catga_runtime::read::projector";
-
 /// About how many events are folded each time the state is locked. This limits how long the view's readers wait.
 const CHUNK: usize = 64;
 
@@ -230,7 +228,7 @@ impl Projector {
 
     /// Makes all later reads of the view fail, and wakes the commands and queries that wait for it.
     fn quarantine(&self, position: Position, reason: String) {
-        tracing::error!(target: LOG_TARGET, projection = self.name(), %position, reason, "projection quarantined");
+        tracing::error!(projection = self.name(), %position, reason, "projection quarantined");
         self.cell.quarantine(Quarantined { projection: self.name(), position, reason });
         self.folded.close();
     }

@@ -40,8 +40,6 @@ use crate::command::Commands;
 use crate::views::panics::unless_panicked;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::projector::refolding";
-
 /// How long a starting node waits for the copy, before it goes on with the inherited state.
 const START_WAIT: Duration = Duration::from_secs(1);
 
@@ -135,7 +133,7 @@ impl Projector {
         work.recovered();
         self.is_refolding.store(false, Ordering::Relaxed);
         if let Some(error) = permanent_error {
-            tracing::warn!(target: LOG_TARGET, projection, %error, "cannot fold all events again; the checkpoint stays in use");
+            tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
                 "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
             );
@@ -189,7 +187,7 @@ impl Projector {
         } else if checkpointer.is_view_inherited.load(Ordering::Relaxed)
             && self.provenance.digest_to_compare().is_none()
         {
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 projection = self.name(),
                 "another executable has folded the checkpoint, and events are forgotten, so this one cannot check \
                  it; raise `version` if what its folds do has changed"
@@ -216,7 +214,7 @@ impl Projector {
             };
             drop(host.spawn_behind("checkpoint", Box::pin(task)));
         }
-        tracing::info!(target: LOG_TARGET, projection = self.name(), "this executable has folded all events again");
+        tracing::info!(projection = self.name(), "this executable has folded all events again");
     }
 
     /// Folds all events into a new copy, and writes or begins a checkpoint of that copy. Returns `None` if the copy

@@ -23,8 +23,6 @@ use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
 use crate::views::provenance::{Doubt, Origin, Proof, Provenance};
 
-const LOG_TARGET: &str = "catga_runtime::read::projector::restoring";
-
 /// The results of reading the two files of a projection: the checkpoint, and the proof of its origin.
 pub(super) struct StoredFiles {
     checkpoint: Result<Option<StoredState>, ReadError>,
@@ -96,7 +94,7 @@ pub(super) async fn restore(
         Ok(None) if state.stamp.is_some() => (None, Some(Doubt::NoProof)),
         Ok(proof) => (proof, None),
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, projection, %error, "cannot read the proof of a checkpoint");
+            tracing::warn!(projection, %error, "cannot read the proof of a checkpoint");
             (None, Some(Doubt::UnreadableProof))
         }
     };
@@ -109,7 +107,7 @@ pub(super) async fn restore(
     let doubt = match &origin {
         Origin::Same => proof_doubt.or_else(|| state.encoding_doubt(cell)),
         Origin::OtherJournal => {
-            tracing::warn!(target: LOG_TARGET, projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
+            tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
             return None;
         }
         Origin::OtherCode(why) => Some(*why),
@@ -122,7 +120,7 @@ pub(super) async fn restore(
         let is_rebuild_complete = !provenance.needs_forgotten
             || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false);
         if is_rebuild_complete {
-            tracing::warn!(target: LOG_TARGET, projection, "folding all events: {}", Doubt::message(&doubt_key));
+            tracing::warn!(projection, "folding all events: {}", Doubt::message(&doubt_key));
             return None;
         }
     }
@@ -145,7 +143,7 @@ pub(super) async fn restore(
     if proof.as_ref() != Some(&new_proof)
         && let Err(error) = store.write_proof(key, &new_proof).await
     {
-        tracing::warn!(target: LOG_TARGET, projection, %error, "cannot write the proof of a checkpoint");
+        tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
     }
     Some(RestoredCheckpoint { offset, state_bytes, is_inherited })
 }
@@ -161,11 +159,11 @@ fn state_or_log(
         // This is expected after the program has raised the version, or after a restore from a backup.
         Err(error @ (ReadError::OtherVersion(_) | ReadError::OtherIncarnation(_))) => {
             let version = key.version;
-            tracing::info!(target: LOG_TARGET, projection, version, %error, "folding all events: the checkpoint is not used");
+            tracing::info!(projection, version, %error, "folding all events: the checkpoint is not used");
             None
         }
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot read the checkpoint");
+            tracing::warn!(projection, %error, "folding all events: cannot read the checkpoint");
             None
         }
     }
@@ -177,16 +175,16 @@ fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState
     match state.into_copy(cell) {
         Ok(Some(mut copy)) => {
             cell.swap(&mut *copy);
-            tracing::info!(target: LOG_TARGET, projection, %offset, "restored from its checkpoint");
+            tracing::info!(projection, %offset, "restored from its checkpoint");
             // The swap has left the offset as it was. Folding no events sets it.
             cell.fold(&[], offset).ok()
         }
         Ok(None) => {
-            tracing::debug!(target: LOG_TARGET, projection, "the projection no longer has checkpoints");
+            tracing::debug!(projection, "the projection no longer has checkpoints");
             None
         }
         Err(error) => {
-            tracing::warn!(target: LOG_TARGET, projection, %error, "folding all events: cannot decode the checkpoint");
+            tracing::warn!(projection, %error, "folding all events: cannot decode the checkpoint");
             None
         }
     }

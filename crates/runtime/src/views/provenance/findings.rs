@@ -14,8 +14,6 @@ use crate::base::misses::Wants;
 use crate::command::releases::NameCollisions;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::provenance::findings";
-
 /// The prefix of `Provenance::lacks` if the missing events were forgotten by retention. `needs_forgotten = false`
 /// excuses only this kind of missing events. Stored proofs contain the text, so it must not change.
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
@@ -73,7 +71,7 @@ impl Provenance {
         }
 
         if self.lacks.get().is_none() {
-            tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view lacks {what}");
+            tracing::warn!(kind = self.kind, name = self.name, "the view lacks {what}");
         }
         // The first reason is kept.
         let _ = self.lacks.set(what);
@@ -106,7 +104,7 @@ impl Provenance {
 
     fn log_doubt(&self, key: &str) {
         let why = Doubt::message(key);
-        tracing::warn!(target: LOG_TARGET, kind = self.kind, name = self.name, "the view may be wrong: {why}");
+        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
     }
 
     /// True if the program accepts the doubt with this key.

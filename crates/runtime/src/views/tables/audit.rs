@@ -6,9 +6,9 @@
 //! again from the history, without the database. A difference raises a *doubt* (a stored reason why the rows may be
 //! wrong), which is reported as the finding `view-unproven`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_host::AbortOnDrop;
 use catga_journal::Filter;
@@ -23,8 +23,6 @@ use crate::base::race::yield_now;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::views::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
-
-const LOG_TARGET: &str = "catga_runtime::read::tables::audit";
 
 /// A difference from the stored digest counts only if this many further runs of the folds all reproduce it. Otherwise
 /// it may be chance, as when a value depends on the order of a `HashMap`.
@@ -174,8 +172,7 @@ impl Check {
                 self.table.require_position(self.table.stored().next());
             }
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET,
-                    table = self.table.definition.name,
+                tracing::warn!(table = self.table.definition.name,
                     %error,
                     "cannot check the statements of a table; the next start tries again"
                 );
@@ -188,7 +185,7 @@ impl Check {
     async fn difference(&self) -> Result<Option<u64>, Fault> {
         let journal = &*self.commands.node.journal;
         let definition = &self.table.definition;
-        let discarded = VecSet::from_iter(Request::discarded(journal, definition).await?);
+        let discarded = BTreeSet::from_iter(Request::discarded(journal, definition).await?);
         let runs = 1;
         let Some(refolded) = self.refold(&discarded, runs).await? else { return Ok(None) };
         if refolded == self.stored {
@@ -233,7 +230,7 @@ impl Check {
     /// Each page is folded `runs` times. Returns `None` if two runs make different statements.
     async fn refold(
         &self,
-        discarded: &VecSet<Offset>,
+        discarded: &BTreeSet<Offset>,
         runs: usize,
     ) -> Result<Option<StatementRanges>, Fault> {
         let node = &self.commands.node;
@@ -273,7 +270,7 @@ impl Check {
         &self,
         digest: &mut StatementRanges,
         events: &[RecordedEvent],
-        discarded: &VecSet<Offset>,
+        discarded: &BTreeSet<Offset>,
     ) {
         for event in events {
             let offset = event.meta.position.offset;

@@ -4,7 +4,8 @@
 //! the effect with the failed statement becomes a dead letter: the table records it as failed, and goes on without its
 //! rows.
 
-use catga_core::sorted::VecMap;
+use std::collections::BTreeMap;
+
 use catga_core::{Offset, RecordedEvent};
 
 /// The maximum number of events in one transaction. It is large, to amortize commits while a table is filled.
@@ -30,7 +31,7 @@ pub(super) struct Batch {
     /// The size of the payloads that were added.
     bytes: usize,
     /// The errors that the database has returned in earlier attempts to write this batch.
-    errors: VecMap<FoldStep, String>,
+    errors: BTreeMap<FoldStep, String>,
 }
 
 /// Identifies one call of a fold within a transaction.
@@ -49,7 +50,7 @@ pub(super) struct FoldStep {
 impl Batch {
     /// An empty batch after the offset `after`.
     pub(super) fn new(after: Offset) -> Self {
-        Self { after, upto: after, events: Vec::new(), bytes: 0, errors: VecMap::new() }
+        Self { after, upto: after, events: Vec::new(), bytes: 0, errors: BTreeMap::new() }
     }
 
     /// True if the batch has reached a limit, so that no further page may be added.

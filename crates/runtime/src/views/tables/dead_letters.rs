@@ -10,9 +10,8 @@
 //! can be found again in the history, since every later effect on a held effect's stream is held too. That works only
 //! if the entries already name all of the effect's streams, so an effect that touches a new stream cannot be unlisted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::sorted::{VecMap, VecSet};
 use catga_core::{Offset, Position, StreamName, Tag, Timestamp};
 use prost::Message;
 
@@ -215,7 +214,7 @@ impl DeadLetters {
                 error: failure.error.clone(),
                 at: Timestamp::from_millis(failure.at_ms),
                 // A parked effect may share several streams with the dead letter, and must count once.
-                parked: VecSet::from_iter(parked_offsets).len(),
+                parked: BTreeSet::from_iter(parked_offsets).len(),
                 is_retried: false,
                 request: None,
             })
@@ -224,10 +223,11 @@ impl DeadLetters {
     }
 
     /// Maps each stream that has a dead letter to the offsets of the listed effects that are parked on that stream.
-    fn parked_by_stream(&self) -> VecMap<&String, Vec<u64>> {
+    fn parked_by_stream(&self) -> BTreeMap<&String, Vec<u64>> {
         let failed = self.effects.iter().filter(|effect| effect.failure.is_some());
         let failed_streams = failed.flat_map(|effect| &effect.streams);
-        let mut parked: VecMap<_, _> = failed_streams.map(|stream| (stream, Vec::new())).collect();
+        let mut parked: BTreeMap<_, _> =
+            failed_streams.map(|stream| (stream, Vec::new())).collect();
 
         for effect in self.effects.iter().filter(|effect| effect.failure.is_none()) {
             for stream in &effect.streams {

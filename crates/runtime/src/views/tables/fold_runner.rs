@@ -4,9 +4,9 @@
 //! in a row. The event then fails without another call of its fold, and its effect becomes a dead letter: the table
 //! records it as failed, and goes on without its rows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::sorted::VecMap;
 use catga_core::{RecordedEvent, Rows};
 use parking_lot::Mutex;
 
@@ -22,7 +22,7 @@ pub(super) struct FoldRunner {
     pub(super) work: Work,
     /// The error for each event whose fold crashes the process, keyed by the event's offset and index. The supervisor
     /// reports such an event only once, but an event may be folded several times, so the error is remembered here.
-    crashing_events: Mutex<VecMap<(u64, u32), String>>,
+    crashing_events: Mutex<BTreeMap<(u64, u32), String>>,
 }
 
 impl FoldRunner {

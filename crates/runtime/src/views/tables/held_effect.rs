@@ -12,7 +12,6 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::sorted::VecSet;
 use catga_core::{Offset, RecordedEvent, Tag, payload_hash};
 use prost::Message;
 
@@ -73,7 +72,7 @@ pub(super) struct FailedEvent {
 impl HeldEffect {
     /// Creates the entry for the effect at the offset `at`. `events` are the effect's events that the table folds.
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
-        let distinct: VecSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
+        let distinct: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
         let streams = distinct.iter().map(|&stream| stream.to_owned()).collect();
 
         let mut tags = Vec::new();
@@ -98,7 +97,7 @@ impl HeldEffect {
         }
         Self {
             streams: streams.into_iter().collect(),
-            tags: VecSet::from_iter(tags).to_vec(),
+            tags: BTreeSet::from_iter(tags).into_iter().collect(),
             has_tags: listed.iter().all(|effect| effect.has_tags),
             precedes_unlisted: true,
             resumes_unparking: true,

@@ -8,8 +8,6 @@ use catga_core::TableStore;
 use super::TableState;
 use crate::FindingCode;
 
-const LOG_TARGET: &str = "catga_runtime::read::tables::outside";
-
 /// Gives `table` the finding if its statements can write another program's SQL table that is not named in the `accept`
 /// option of the table's attribute. Logs the finding if it is new or has changed.
 pub(super) fn check(table: &TableState, store: &dyn TableStore) {
@@ -31,6 +29,6 @@ pub(super) fn check(table: &TableState, store: &dyn TableStore) {
     let finding = FindingCode::TableWritesOutside.finding(message).with("table", name);
     let previous = table.writes_outside.lock().replace(finding.clone());
     if previous.as_ref() != Some(&finding) {
-        tracing::error!(target: LOG_TARGET, "{finding}");
+        tracing::error!("{finding}");
     }
 }

@@ -15,8 +15,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use crate::Limits;
 use crate::base::lifecycle::shutting_down;
 
-const LOG_TARGET: &str = "catga_runtime::read::tables::queries";
-
 /// The maximum number of concurrent queries of one table, each on its own thread.
 const THREADS: usize = 4;
 
@@ -229,7 +227,7 @@ impl Queries {
         // In an outage every query fails, so at most one is logged in each second.
         let second = self.host.now().as_secs() + 1;
         if self.last_logged_second.swap(second, Ordering::Relaxed) != second {
-            tracing::warn!(target: LOG_TARGET, sql, reason, "{message}");
+            tracing::warn!(sql, reason, "{message}");
         }
         Fault::new(code, message)
     }

@@ -25,8 +25,6 @@ use crate::command::views::Gaps;
 use crate::views::provenance::Provenance;
 use crate::{Finding, FindingCode};
 
-const LOG_TARGET: &str = "catga_runtime::read::tables";
-
 /// What the program declares about a table: a type-erased [`TableProjection`].
 #[derive(Clone, Copy)]
 pub(crate) struct TableDefinition {
@@ -149,7 +147,7 @@ impl TableState {
         let Some(queries) = self.queries.get() else { return Ok(Offset::ZERO) };
         if let Err(reason) = queries.sync().await {
             let table = self.definition.name;
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 table,
                 reason,
                 "cannot sync a table; no events are forgotten until it can"

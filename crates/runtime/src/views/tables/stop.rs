@@ -19,8 +19,6 @@ use parking_lot::Mutex;
 
 use crate::views::projections::is_outage_of_reads;
 
-const LOG_TARGET: &str = "catga_runtime::read::tables::stop";
-
 /// Why the projector has failed to advance the table.
 pub(super) enum Setback {
     /// The database or the journal cannot be used now. A later attempt may succeed.
@@ -76,7 +74,7 @@ impl Stop {
     /// Stops the table, and closes its `folded` watermark so that no caller waits for it. The rows stay as they are.
     pub(super) fn set(&self, why: Quarantined, folded: &Watermark) {
         let Quarantined { projection, position, reason } = &why;
-        tracing::error!(target: LOG_TARGET, table = projection, %position, reason, "table stopped");
+        tracing::error!(table = projection, %position, reason, "table stopped");
         *self.0.lock() = Some(Stopped { why: Box::leak(Box::new(why)), target: None });
         folded.close();
     }
@@ -94,7 +92,7 @@ impl Stop {
             *target = journal.applied().get();
         }
         if folded.get() >= *target {
-            tracing::info!(target: LOG_TARGET, table = why.projection, "the table runs again");
+            tracing::info!(table = why.projection, "the table runs again");
             *stopped = None;
         }
     }

@@ -5,7 +5,8 @@
 //! The schema is checked when the node starts, and so are the statements that are known without running a fold. Other
 //! statements are checked when a fold returns them.
 
-use catga_core::sorted::{VecMap, VecSet};
+use std::collections::{BTreeMap, BTreeSet};
+
 use catga_core::{payload_hash, varying_sql};
 use parking_lot::Mutex;
 
@@ -25,9 +26,9 @@ pub(super) struct VaryingSql {
 struct CheckResults {
     /// The SQL texts that were checked, so that each is parsed only once. A text is a constant, so the key is simply
     /// its address and its length.
-    checked: VecMap<(usize, usize), ConnectionUse>,
+    checked: BTreeMap<(usize, usize), ConnectionUse>,
     /// The varying SQL that the program does not accept.
-    found: VecSet<VaryingUse>,
+    found: BTreeSet<VaryingUse>,
 }
 
 /// One use of a function or a keyword whose result varies.

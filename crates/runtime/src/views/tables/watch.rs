@@ -35,8 +35,6 @@ use crate::command::forward::{ReleaseAnswer, TableProgress, TableReport, release
 use crate::views::indexes::{Indexers, NodeIndexer};
 use crate::{MemberState, MembershipChange, PeerCalls, ProjectionStatus};
 
-const LOG_TARGET: &str = "catga_runtime::node::table_watch";
-
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a peer has to take the leadership.
@@ -318,9 +316,9 @@ async fn transfer_leadership(
         let transfer = peers.change(MembershipChange::Lead(name.clone()));
         let outcome = timeout(&*node.host, TRANSFER_WAIT, transfer).await.ok();
         if !node.leads() {
-            tracing::warn!(target: LOG_TARGET, to = %name, why, "passed the leadership on");
+            tracing::warn!(to = %name, why, "passed the leadership on");
             return;
         }
-        tracing::debug!(target: LOG_TARGET, to = %name, ?outcome, "cannot pass the leadership on");
+        tracing::debug!(to = %name, ?outcome, "cannot pass the leadership on");
     }
 }

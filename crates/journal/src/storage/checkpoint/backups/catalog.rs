@@ -9,7 +9,6 @@ use prost::Message;
 
 use super::manifest::BackupManifest;
 use super::store::{BackupStore, CATALOG};
-use crate::gather::Gather;
 use crate::storage::segment::{FileKind, SegmentError};
 
 /// So many manifests are read in no time. A directory with no more has no cache.
@@ -70,7 +69,7 @@ impl Catalog {
         if store.is_directory() && self.has_few() && store.objects.length(CATALOG).is_err() {
             return Ok(());
         }
-        let message = CatalogMessage { entries: self.newest_first().rev().gather() };
+        let message = CatalogMessage { entries: self.newest_first().rev().collect::<Vec<_>>() };
         store.put_frame(CATALOG, FileKind::Backup, &message.encode_to_vec()).await
     }
 
@@ -118,7 +117,7 @@ impl Catalog {
     /// a start on empty data directories, or when the directory is shared by mistake.
     pub(super) fn of_other_journals(&self, incarnation: u64) -> Vec<u64> {
         let others = self.newest_first().rev().filter(|it| it.incarnation != incarnation);
-        others.map(|it| it.number).gather()
+        others.map(|it| it.number).collect::<Vec<_>>()
     }
 
     /// Logs the backups that are not of the journal `incarnation`, if there are any.

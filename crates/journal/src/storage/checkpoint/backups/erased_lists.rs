@@ -16,7 +16,6 @@ use super::erased_people::{ERASED_PEOPLE, is_of_node};
 use super::store::{BackupStore, ERASED};
 use super::{BackupError, Backups, ErasedPeople};
 use crate::Journal;
-use crate::gather::Gather;
 use crate::storage::segment::{FileKind, SegmentError};
 
 /// How often the lists are read while other writers replace them.
@@ -157,7 +156,7 @@ pub(super) fn with_lists_of_nodes(
     mut people: ErasedPeople,
 ) -> Result<ErasedPeople, SegmentError> {
     for name in store.names()?.iter().filter(|name| is_of_node(name)) {
-        people.add(read_one(store, name)?.unwrap_or_default().ids.to_vec());
+        people.ids.extend(read_one(store, name)?.unwrap_or_default().ids);
     }
     Ok(people)
 }
@@ -172,7 +171,7 @@ pub(super) async fn merge(
         return Ok(read(store).map_or(0, |list| list.count()));
     }
     let former = Lists::read(store)?;
-    people.add(former.people.ids.to_vec());
+    people.ids.extend(former.people.ids.iter().cloned());
     match &former.corrupt {
         Some(error) => {
             tracing::warn!(%error, "the list of erased people is corrupt: making it again")
@@ -186,7 +185,8 @@ pub(super) async fn merge(
     } else {
         // A list is deleted only for one of a later generation, so two writers cannot delete each other's.
         let last = former.names.iter().filter_map(|name| generation(name)).max().unwrap_or(0);
-        let hash = Sha256::digest(&payload).iter().map(|byte| format!("{byte:02x}")).gather();
+        let hash =
+            Sha256::digest(&payload).iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
         format!("{ERASED}/{:016x}-{}", last.saturating_add(1), hash.concat())
     };
     store.put_frame(&name, FileKind::ErasedPeople, &payload).await?;

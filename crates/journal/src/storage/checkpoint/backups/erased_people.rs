@@ -1,12 +1,11 @@
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_core::sorted::VecSet;
 use catga_core::{Offset, ReadLevel, payload_hash, person_record};
 use catga_host::Files;
 use prost::Message;
 
-use crate::gather::Gather;
 use crate::storage::segment::{
     AtPath, FileKind, SegmentError, read_whole, remove_if_found, write_whole,
 };
@@ -32,7 +31,7 @@ pub struct ErasedPeople {
     pub(super) position: (u64, Offset),
     /// The [stamp](Journal::stamp) of the effect at that offset.
     pub(super) stamp: Option<u64>,
-    pub(super) ids: VecSet<String>,
+    pub(super) ids: BTreeSet<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -146,7 +145,7 @@ impl ErasedPeople {
     pub fn read_with_later(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
         let mut list = Self::read(files, dir)?;
         for name in files.list(dir).at(dir)?.iter().filter(|name| is_of_node(name)) {
-            list.add(Self::read_file(files, &dir.join(name))?.ids.to_vec());
+            list.ids.extend(Self::read_file(files, &dir.join(name))?.ids);
         }
         Ok(list)
     }
@@ -204,8 +203,8 @@ impl ErasedPeople {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let (incarnation, offset) = self.position;
-        ListMessage { incarnation, offset: offset.0, ids: self.ids.to_vec(), stamp: self.stamp }
-            .encode_to_vec()
+        let ids = self.ids.iter().cloned().collect();
+        ListMessage { incarnation, offset: offset.0, ids, stamp: self.stamp }.encode_to_vec()
     }
 
     /// Removes the list from `dir`.
@@ -243,15 +242,10 @@ impl ErasedPeople {
         ids: impl IntoIterator<Item = String>,
         (incarnation, upto): (u64, Offset),
     ) {
-        self.add(ids.into_iter().gather());
+        self.ids.extend(ids);
         if self.position != (incarnation, upto) {
             (self.position, self.stamp) = ((incarnation, upto), None);
         }
-    }
-
-    /// Sorts all at once, since each single insertion would move the later ids.
-    pub(super) fn add(&mut self, ids: Vec<String>) {
-        self.ids = std::mem::take(&mut self.ids).into_iter().chain(ids).collect();
     }
 }
 

@@ -4,7 +4,6 @@ use catga_core::{Fault, Timestamp};
 
 use super::{Backup, Which};
 use crate::FileReport;
-use crate::gather::Gather;
 use crate::storage::segment::SegmentError;
 
 /// The reason why a backup cannot be made or restored.
@@ -152,7 +151,7 @@ fn listed(numbers: &[u64]) -> String {
     {
         return format!("there are {}, from {first} to {last}", numbers.len());
     }
-    format!("there are {}", numbers.iter().map(ToString::to_string).gather().join(", "))
+    format!("there are {}", numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
 }
 
 /// Formats a line for each backup.
@@ -168,7 +167,7 @@ fn offered(backups: &[Backup]) -> String {
             "\n  --which {number}: made at {at} by node `{node}` {cluster}{held}, up to position {position}"
         )
     };
-    backups.iter().map(line).gather().concat()
+    backups.iter().map(line).collect::<Vec<_>>().concat()
 }
 
 /// Formats the errors of some files.
@@ -176,5 +175,5 @@ fn described(faults: &[FileReport]) -> String {
     let fault = |report: &FileReport| {
         Some(format!("{}: {}", report.path.display(), report.found.as_ref().err()?))
     };
-    faults.iter().filter_map(fault).gather().join("; ")
+    faults.iter().filter_map(fault).collect::<Vec<_>>().join("; ")
 }

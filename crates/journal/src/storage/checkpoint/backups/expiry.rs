@@ -11,7 +11,6 @@ use catga_core::Timestamp;
 use super::catalog::{Catalog, Entry};
 use super::cleanup::DAY_MS;
 use super::journals::JournalSpan;
-use crate::gather::Gather;
 
 /// The ages of the backups, at the time of the newest one.
 pub(super) struct Expiry<'a> {
@@ -50,7 +49,7 @@ impl<'a> Expiry<'a> {
     pub(super) fn of_journal(&self, incarnation: u64) -> Vec<u64> {
         let backups = self.catalog.of_journal(incarnation);
         let expired = backups.filter(|entry| self.age_ms(entry) > self.keep_ms);
-        expired.map(|entry| entry.number).gather()
+        expired.map(|entry| entry.number).collect::<Vec<_>>()
     }
 
     /// The corrupt manifests before the backup `number`. They have no age, and each would stop the sweeps for ever.

@@ -8,7 +8,6 @@ use catga_host::Files;
 
 use super::store::BackupStore;
 use super::{Backup, BackupError, Backups};
-use crate::gather::Gather;
 
 /// The most requests that a list has open at a bucket.
 const READERS_MAX: usize = 16;
@@ -74,7 +73,8 @@ fn read_in_turn(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupEr
 fn read_at_once(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupError> {
     let shares = numbers.chunks(numbers.len().div_ceil(READERS_MAX).max(1));
     thread::scope(|scope| {
-        let readers = shares.map(|share| scope.spawn(move || read_in_turn(store, share))).gather();
+        let readers =
+            shares.map(|share| scope.spawn(move || read_in_turn(store, share))).collect::<Vec<_>>();
         let mut listed = Listed::new();
         for reader in readers {
             listed.extend(reader.join().unwrap_or_else(|payload| panic::resume_unwind(payload))?);

@@ -7,7 +7,6 @@ use prost::Message;
 
 use super::Backup;
 use super::stored_piece::{PieceKind, StoredPiece, length_of};
-use crate::gather::Gather;
 use crate::storage::checkpoint::manifest::{Manifest, Piece};
 
 /// A backup: its origin, the manifest of its checkpoint, and the files with the pieces.
@@ -115,7 +114,7 @@ impl BackupManifest {
             bytes: self.stored().map(|stored| stored.length).sum(),
             new_pieces: self.new.0,
             new_bytes: self.new.1,
-            attached: self.attached.iter().map(|(name, _)| name.clone()).gather(),
+            attached: self.attached.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>(),
             lacking: self.lacking.clone(),
             stamp: self.stamp,
             holds_jobs: self.holds_jobs,
@@ -130,7 +129,9 @@ impl BackupManifest {
     /// The files of the checkpoint, each with its stored length and pieces.
     pub(super) fn pieces(&self) -> Vec<(Piece, &[StoredPiece])> {
         let pieces = self.manifest.pieces().into_iter().zip(&self.files);
-        pieces.map(|(piece, stored)| (piece.in_a_file_of(length_of(stored)), &stored[..])).gather()
+        pieces
+            .map(|(piece, stored)| (piece.in_a_file_of(length_of(stored)), &stored[..]))
+            .collect::<Vec<_>>()
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -140,7 +141,9 @@ impl BackupManifest {
         };
         let (whole_files, files) = match self.format {
             Format::WholeFiles => (encode_pieces(&self.files.concat()), Vec::new()),
-            Format::Lists => (Vec::new(), self.files.iter().map(|it| file("", it)).gather()),
+            Format::Lists => {
+                (Vec::new(), self.files.iter().map(|it| file("", it)).collect::<Vec<_>>())
+            }
         };
         let message = BackupMessage {
             cluster: self.cluster.clone(),
@@ -152,7 +155,11 @@ impl BackupManifest {
             whole_files,
             erased: self.erased,
             files,
-            attached: self.attached.iter().map(|(name, pieces)| file(name, pieces)).gather(),
+            attached: self
+                .attached
+                .iter()
+                .map(|(name, pieces)| file(name, pieces))
+                .collect::<Vec<_>>(),
             lacking: self.lacking.clone(),
             is_thinned: self.is_thinned,
             bookmark: self.bookmark.clone(),
@@ -173,7 +180,10 @@ impl BackupManifest {
             at: Timestamp::from_millis(message.at_ms),
             new: (message.new_pieces, message.new_bytes),
             manifest: Manifest::decode(&message.manifest)?,
-            files: decode_pieces(&message.whole_files)?.into_iter().map(|it| vec![it]).gather(),
+            files: decode_pieces(&message.whole_files)?
+                .into_iter()
+                .map(|it| vec![it])
+                .collect::<Vec<_>>(),
             attached: Vec::new(),
             lacking: message.lacking,
             erased: message.erased,
@@ -202,7 +212,7 @@ fn encode_pieces(pieces: &[StoredPiece]) -> Vec<PieceMessage> {
         hash: Bytes::copy_from_slice(&hash),
         born,
     };
-    pieces.iter().map(encode).gather()
+    pieces.iter().map(encode).collect::<Vec<_>>()
 }
 
 fn decode_pieces(messages: &[PieceMessage]) -> Option<Vec<StoredPiece>> {

@@ -13,7 +13,6 @@ use super::error::NODE_DATA;
 use super::manifest::BackupManifest;
 use super::stored_piece::StoredPiece;
 use super::{BackupError, Backups, Which};
-use crate::gather::Gather;
 use crate::storage::objects::memory_file;
 use crate::storage::segment::{
     AtPath, FileKind, SegmentError, SegmentReader, encode_whole, only_frame,
@@ -217,7 +216,7 @@ impl BackupStore {
     /// The numbers of all backups, oldest first.
     pub(super) fn numbers(&self) -> Result<Vec<u64>, SegmentError> {
         let names = self.names()?;
-        let mut numbers = names.iter().filter_map(|name| number(name)).gather();
+        let mut numbers = names.iter().filter_map(|name| number(name)).collect::<Vec<_>>();
         // Numbers with more than eight digits are not in the order of their names.
         numbers.sort_unstable();
         Ok(numbers)

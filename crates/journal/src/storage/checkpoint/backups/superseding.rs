@@ -10,7 +10,6 @@ use catga_host::Files;
 
 use super::store::{BackupStore, file_name};
 use super::{Backup, BackupError, Backups, Which};
-use crate::gather::Gather;
 
 impl Backups {
     /// The name of the object with the manifest of the backup `number`.
@@ -55,7 +54,7 @@ impl Backups {
     ) -> Result<(), BackupError> {
         let store = BackupStore::new(files, self)?;
         let manifest = store.read(number)?;
-        let mut pieces = manifest.stored().gather();
+        let mut pieces = manifest.stored().collect::<Vec<_>>();
         pieces.retain(|piece| piece.born > known_upto);
         let mut corruption = None;
         for piece in pieces {

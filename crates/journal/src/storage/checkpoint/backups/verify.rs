@@ -15,7 +15,6 @@ use super::manifest::BackupManifest;
 use super::store::{BackupStore, ERASED, PIECES, is_neutral, number};
 use super::stored_piece::StoredPiece;
 use crate::FileReport;
-use crate::gather::Gather;
 use crate::storage::plural::counted_noun;
 use crate::storage::segment::SegmentError;
 
@@ -197,12 +196,14 @@ pub(super) fn faults(
     if !store.is_directory() {
         let found = store.stored_pieces()?;
         let missing = backup.stored().filter(|stored| !found.contains(stored));
-        return Ok(missing.map(|stored| report(&stored, "is missing")).gather());
+        return Ok(missing.map(|stored| report(&stored, "is missing")).collect::<Vec<_>>());
     }
     let mut verifier = Verifier::new(store);
     verifier.check(backup)?;
     let checked = verifier.pieces.iter();
-    Ok(checked.filter_map(|(stored, it)| Some(report(stored, it.fault.as_ref()?))).gather())
+    Ok(checked
+        .filter_map(|(stored, it)| Some(report(stored, it.fault.as_ref()?)))
+        .collect::<Vec<_>>())
 }
 
 /// Reads the engine of a backup with intact pieces, and checks that it can be decoded.
@@ -243,7 +244,7 @@ fn needed_pieces(
     for (stored, CheckedPiece { fault, numbers, last }) in references {
         let of = match numbers[..] {
             [first, .., named] if named != *last => format!("{first} to {last}"),
-            _ => numbers.iter().map(ToString::to_string).gather().join(", "),
+            _ => numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
         };
         let found = match fault {
             None => Ok(format!("{}, of backup {of}", counted_noun(stored.length, "byte"))),

@@ -12,7 +12,6 @@ use super::manifest::{BackupManifest, Format};
 use super::store::{BackupStore, PIECES};
 use super::stored_piece::{PieceKind, READ, StoredPiece};
 use super::upload::source_fault;
-use crate::gather::Gather;
 use crate::storage::checkpoint::local_pieces::LocalPieces;
 use crate::storage::checkpoint::manifest::{Manifest, Piece};
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
@@ -44,7 +43,7 @@ impl ExistingPieces {
         let orphans = orphans.filter(|it| !pieces.iter().any(|piece| might_be(it, piece)));
         let is_resumed = |name: &str| pieces.iter().any(|piece| part_name(piece, node) == name);
         let parts = self.parts.iter().filter(|name| !is_resumed(name)).cloned();
-        orphans.map(StoredPiece::name).chain(parts).gather()
+        orphans.map(StoredPiece::name).chain(parts).collect::<Vec<_>>()
     }
 }
 
@@ -111,9 +110,10 @@ impl BackupStore {
             }
         }
         let found = self.list(PIECES)?;
-        existing.parts = found.iter().filter(|name| name.ends_with(PART)).cloned().gather();
+        existing.parts =
+            found.iter().filter(|name| name.ends_with(PART)).cloned().collect::<Vec<_>>();
         let found = found.iter().filter_map(|name| StoredPiece::of_name(name));
-        existing.orphans = found.filter(|stored| !known.contains(stored)).gather();
+        existing.orphans = found.filter(|stored| !known.contains(stored)).collect::<Vec<_>>();
         Ok(existing)
     }
 

@@ -19,8 +19,6 @@ use crate::sagas::machine::event_wait::EventWait;
 use crate::sagas::records::event::EventCursor;
 use crate::sagas::waits::receipts::{key_of_event, last_key};
 
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::machine::rounds";
-
 impl EventWait<'_> {
     /// The next event for this wait. It searches at least up to the offset `end`.
     pub(crate) async fn next_event(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
@@ -195,7 +193,7 @@ impl EventWait<'_> {
             "saga {} has passed over an event that it waits for: {why}; check the saga",
             self.saga.id
         );
-        tracing::warn!(target: LOG_TARGET, stream = %self.stream, "{text}");
+        tracing::warn!(stream = %self.stream, "{text}");
         self.node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
     }
 }

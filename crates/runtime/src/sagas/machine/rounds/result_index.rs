@@ -5,8 +5,9 @@
 //! are known not to contain its event. Without the cache, each repetition of some work, such as a monthly saga, would
 //! read the results of all repetitions before it.
 
+use std::collections::BTreeSet;
+
 use catga_core::Offset;
-use catga_core::sorted::VecSet;
 
 use crate::sagas::records::event::EventCursor;
 
@@ -16,7 +17,7 @@ const ENTRIES_MAX: usize = 65_536;
 /// The step results that contain an event. It covers only the ranges of the journal that searches have read.
 #[derive(Debug, Default)]
 pub(super) struct ResultIndex {
-    results: VecSet<IndexedResult>,
+    results: BTreeSet<IndexedResult>,
     /// The ranges that were read.
     pub(super) read: OffsetRanges,
     /// The ranges that were read before retention had forgotten any of their results. For these, the index has every
@@ -35,7 +36,7 @@ struct IndexedResult {
 
 /// A set of offsets, as sorted ranges that neither overlap nor touch.
 #[derive(Debug, Default)]
-pub(super) struct OffsetRanges(VecSet<OffsetRange>);
+pub(super) struct OffsetRanges(BTreeSet<OffsetRange>);
 
 /// The offsets in `(after, upto]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,7 +72,7 @@ impl ResultIndex {
 
         let from = IndexedResult::new(event, after.next());
         let beyond = IndexedResult::new(event, range_end.next());
-        match self.results.get(self.results.partition_point(|result| *result < from)) {
+        match self.results.range(from..).next() {
             Some(next) if *next < beyond => Offset(next.recorded_at.0 - 1),
             _ => range_end,
         }
@@ -101,7 +102,7 @@ impl OffsetRanges {
 
     /// The last range that begins at `offset` or before it.
     fn last_from(&self, offset: Offset) -> Option<OffsetRange> {
-        let count = self.0.partition_point(|range| range.after <= offset);
-        self.0[..count].last().copied()
+        let bound = OffsetRange { after: offset, upto: Offset(u64::MAX) };
+        self.0.range(..=bound).next_back().copied()
     }
 }

@@ -12,7 +12,6 @@
 use std::collections::BTreeSet;
 
 use catga_core::saga::{EventMatcher, StepResult};
-use catga_core::sorted::sort_by_key;
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, payload_hash};
 use catga_journal::{Filter, Journal};
 
@@ -218,7 +217,7 @@ impl Signals {
 
         // After an event type was renamed, steps may wait for it under different names. Sort so that such steps are
         // adjacent, which `prepare_searches` relies on.
-        sort_by_key(&mut awaited, |wait| {
+        awaited.sort_by_key(|wait| {
             (wait.matcher.names, &history.step(wait.step).plan.target, wait.step)
         });
         (children, awaited)
@@ -325,7 +324,7 @@ impl Signals {
         let targets = unfinished.map(|step| WaitKey::of(*step, &history.step(*step).plan).target);
         self.stale_targets.extend(targets);
 
-        sort_by_key(signals, |signal| (signal.offset, signal.index));
+        signals.sort_by_key(|signal| (signal.offset, signal.index));
         let later = signals.split_off(signals.partition_point(|signal| signal.offset <= end));
         !later.is_empty()
     }

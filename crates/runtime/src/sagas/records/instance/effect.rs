@@ -6,7 +6,6 @@
 //! The effect has the condition that the saga's record is unchanged. So if two nodes run the same saga, only one effect
 //! counts.
 
-use catga_core::sorted::sort;
 use catga_core::{Fault, Offset};
 
 use super::Instance;
@@ -16,8 +15,6 @@ use crate::sagas::job::QUEUE;
 use crate::sagas::records::event::SagaEvent;
 use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Clock, Time};
-
-const LOG_TARGET: &str = "catga_runtime::jobs::saga::instance";
 
 impl Instance {
     /// True if an effect must be committed before the saga continues or waits.
@@ -90,7 +87,7 @@ impl Instance {
             alarms.iter().any(|alarm| alarm.clock() == former.clock() && alarm.ms == former.ms)
         };
         obsolete.extend(former_alarms.iter().filter(|former| !is_kept(former)).map(pointer_of));
-        sort(&mut obsolete);
+        obsolete.sort();
         obsolete.dedup();
         for key in obsolete {
             writes.delete(key);
@@ -105,7 +102,6 @@ impl Instance {
             let state = self.record.state().as_str();
             let correlation_id = self.history.began.context.correlation.as_deref();
             tracing::error!(
-                target: LOG_TARGET,
                 saga = %self.id,
                 state,
                 reason = block.reason,

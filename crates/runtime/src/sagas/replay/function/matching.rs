@@ -18,7 +18,6 @@
 //! even if the saga pauses.
 
 use catga_core::saga::{Action, RequestId, StepRequest};
-use catga_core::sorted::sort;
 
 use super::mismatches::check_message;
 use super::{Claim, Function};
@@ -95,7 +94,7 @@ impl Function {
                 batches.push(found.map(|(number, _)| PlanBatch::of(number, history)));
             }
         }
-        sort(&mut batches);
+        batches.sort();
         batches
     }
 

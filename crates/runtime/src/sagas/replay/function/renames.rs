@@ -11,9 +11,10 @@
 //! This file also notices a rename that a downgrade has undone. To make that possible, it chooses the time that is
 //! recorded in the plans of new steps.
 
+use std::collections::BTreeSet;
+
 use catga_core::Timestamp;
 use catga_core::saga::{Action, StepRequest, StepResult};
-use catga_core::sorted::{VecSet, sort_by_key};
 
 use super::trials::{fired_timer, rename_event};
 use super::{Function, OpenRequest};
@@ -34,11 +35,11 @@ const TRIALS_MAX: usize = 16;
 /// What the search for renames knows, as it goes through the new requests.
 struct RenameSearch {
     /// All unclaimed steps.
-    unclaimed: VecSet<u32>,
+    unclaimed: BTreeSet<u32>,
     /// True if one of the unclaimed steps is open.
     has_open_step: bool,
     /// The unclaimed steps that the function has asked for in a trial. They were not renamed.
-    asked_later: VecSet<u32>,
+    asked_later: BTreeSet<u32>,
     /// The other unclaimed steps.
     in_doubt: Vec<u32>,
     trial_count: usize,
@@ -62,7 +63,7 @@ impl Function {
         let asked_later = std::mem::take(&mut self.asked_later);
         // The operations of the unnamed steps that an operator has skipped. By skipping, the operator has declared that
         // a request with such an operation is a new step, so it is not checked for a rename.
-        let declared_new: VecSet<_> = unclaimed
+        let declared_new: BTreeSet<_> = unclaimed
             .iter()
             .map(|number| history.step(*number))
             .filter(|step| step.is_skipped && step.plan.name.is_none())
@@ -94,7 +95,7 @@ impl Function {
         let RenameSearch { unclaimed, has_open_step, asked_later, in_doubt, trial_count } = search;
         let is_candidate = |number: &u32| self.may_be(request, *number, *has_open_step, history);
         let mut candidates: Vec<_> = in_doubt.iter().copied().filter(is_candidate).collect();
-        sort_by_key(&mut candidates, |number| differences(request, &history.step(*number).plan));
+        candidates.sort_by_key(|number| differences(request, &history.step(*number).plan));
 
         for number in candidates.into_iter().take(CANDIDATES_MAX) {
             // An earlier trial may have shown that this candidate was not renamed, or may have used up the trials.
@@ -262,7 +263,7 @@ impl Function {
         }
 
         let unclaimed = self.unclaimed.all().into_iter().map(|number| history.step(number));
-        let taken: VecSet<_> =
+        let taken: BTreeSet<_> =
             unclaimed.filter(|step| step.is_open()).map(|step| step.planned_at).collect();
         while taken.contains(&now) {
             now = Timestamp::from_millis(now.as_millis() + 1);

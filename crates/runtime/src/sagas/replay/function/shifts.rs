@@ -9,9 +9,10 @@
 //! compensation. A call without a compensation has nothing to compare. A named wait needs no such check, since [any
 //! change](super::mismatches::check_message) of its event or stream pauses the saga.
 
+use std::collections::BTreeSet;
+
 use catga_core::payload_hash;
 use catga_core::saga::{Action, StepRequest};
-use catga_core::sorted::VecSet;
 
 use super::Function;
 use crate::command::catalog::Catalog;
@@ -26,7 +27,7 @@ use crate::sagas::replay::unclaimed::Likeness;
 #[derive(Default)]
 pub(super) struct ChangedInputs {
     /// Pairs of the recorded input's digest and the step's number.
-    recorded: VecSet<(u64, u32)>,
+    recorded: BTreeSet<(u64, u32)>,
     /// The requests that have claimed these steps.
     requests: Vec<StepRequest>,
 }
@@ -67,9 +68,7 @@ impl ChangedInputs {
 
     /// The noted steps whose recorded input has `digest`.
     fn recorded_with(&self, digest: u64) -> impl Iterator<Item = u32> {
-        let first = self.recorded.partition_point(|(other, _)| *other < digest);
-        let same = self.recorded[first..].iter().take_while(move |(other, _)| *other == digest);
-        same.map(|(_, number)| *number)
+        self.recorded.range((digest, 0)..=(digest, u32::MAX)).map(|(_, number)| *number)
     }
 
     /// True if the compensation of the call with `plan` may be unchanged after all. `note_call` compares bytes, so it

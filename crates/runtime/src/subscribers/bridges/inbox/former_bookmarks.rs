@@ -7,7 +7,6 @@
 use std::cmp::Reverse;
 
 use catga_broker::Bookmark;
-use catga_core::sorted::sort_by_key;
 
 use super::partition_record::PartitionRecord;
 
@@ -53,7 +52,7 @@ impl FormerBookmarks {
     pub(super) fn at_or_after(&self, offset: u64) -> Vec<Bookmark> {
         let mut found: Vec<_> =
             self.0.iter().copied().filter(|bookmark| bookmark.offset >= offset).collect();
-        sort_by_key(&mut found, |bookmark| Reverse(bookmark.offset));
+        found.sort_by_key(|bookmark| Reverse(bookmark.offset));
         found
     }
 }

@@ -18,8 +18,6 @@ use crate::command::sends::ids::check_unused;
 use crate::command::sends::names::check_replaced;
 use crate::command::sends::{SendOrigin, report_forbidden};
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::execution";
-
 /// Everything that the effect of a message needs, apart from the command. It is used for one attempt.
 pub(super) struct MessageEffect<'a> {
     pub(super) handlers: &'a Handlers,
@@ -56,7 +54,7 @@ impl MessageEffect<'_> {
                 let command = &*command.name;
                 let rejection = (entry.rejection)(&error);
                 let correlation_id = context.correlation.as_deref();
-                tracing::info!(target: LOG_TARGET,
+                tracing::info!(
                     origin,
                     command,
                     rejection,

@@ -5,8 +5,9 @@
 //! and would read the topic again. The node notices that `orders` is ahead, and pauses `orders-in`. An operator's
 //! `subscribers hand-over` then copies the offsets.
 
+use std::collections::BTreeMap;
+
 use catga_broker::Source;
-use catga_core::sorted::VecMap;
 use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
 
@@ -129,9 +130,9 @@ fn key_prefix(inbox: &str) -> String {
 async fn read_partitions(
     journal: &dyn Journal,
     inbox: &str,
-) -> Result<VecMap<String, StoredPartition>, Fault> {
+) -> Result<BTreeMap<String, StoredPartition>, Fault> {
     let prefix = key_prefix(inbox);
-    let mut partitions = VecMap::new();
+    let mut partitions = BTreeMap::new();
     let mut next_page = Some(prefix.clone());
     while let Some(from) = next_page {
         let page = journal.records(&prefix, &from, PAGE).await?;

@@ -8,7 +8,8 @@
 //! A failed message is *settled* once it is retried with success, or discarded. When all failed messages in the inbox's
 //! stream are settled, the journal may forget them.
 
-use catga_core::sorted::VecSet;
+use std::collections::BTreeSet;
+
 use catga_core::{Condition, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, Watermark};
 use futures_util::future::join;
@@ -235,7 +236,7 @@ pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
         writes.append(FailedMessage::erasure_after_discard(&event));
     }
 
-    for stream in VecSet::from_iter(streams) {
+    for stream in BTreeSet::from_iter(streams) {
         if let Some((_, forgetting)) = forgetting_writes(commands, &stream).await? {
             writes.append(forgetting);
         }

@@ -14,8 +14,6 @@ use super::intake::InboxTarget;
 use crate::base::context::NodeContext;
 use crate::subscribers::bridges::with_call_timeout;
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::table_backlog";
-
 /// The usual wait between two counts is `limits.stall_wait`, clamped to these bounds. Each count opens a connection.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(15);
@@ -65,7 +63,7 @@ async fn keep_counting(
             }
             // The reader reports an outage of the database. Meanwhile the rows of the last count grow older.
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, %error, inbox = consumer.inbox, "cannot count the rows");
+                tracing::debug!(%error, inbox = consumer.inbox, "cannot count the rows");
                 let age = last.age.map(|age| age + host.now().saturating_sub(counted_at));
                 target.monitor.set_table_backlog(TableBacklog { age, ..last });
             }

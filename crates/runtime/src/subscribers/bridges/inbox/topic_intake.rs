@@ -4,12 +4,12 @@
 //! may get more partitions. If a new inbox is not to begin at the oldest messages, this file also records its first
 //! offsets.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{Topic, Unavailable};
-use catga_core::sorted::VecSet;
 use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -29,7 +29,7 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 impl Intake<'_> {
     /// Reads all partitions of `topic`, until this node no longer owns the inbox.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
-        let mut known_partitions = VecSet::new();
+        let mut known_partitions = BTreeSet::new();
         // A reader never fails. It returns a `Result` only to have the same type as the tasks of jobs, so that the
         // binary contains one copy of `FuturesUnordered` for both.
         let mut readers = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();

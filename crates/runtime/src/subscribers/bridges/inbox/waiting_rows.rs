@@ -12,8 +12,6 @@ use catga_broker::{CommandTable, Consumer, WaitingRows};
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::waiting_rows";
-
 /// The time between two checks is `limits.stall_wait`, clamped to these bounds. The lower bound exists because each
 /// check opens a connection.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -48,7 +46,7 @@ pub(super) async fn report_waiting_rows(
             }
             // An outage of the database is already reported by the connection that takes the rows.
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, %error, "{work} cannot look for rows")
+                tracing::debug!(%error, "{work} cannot look for rows")
             }
         }
     }

@@ -24,11 +24,10 @@
 //! commits from time to time, and at once with a dead letter. After a failover, the next node continues at the stored
 //! cursor, and may repeat some messages.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use catga_broker::{BrokerMessage, PublishError, Publisher};
 use catga_core::RecordedEvent;
-use catga_core::sorted::VecSet;
 
 use super::target::{OutboxTarget, Unpublishable};
 use crate::base::error_texts::ErrorWatch;
@@ -222,8 +221,8 @@ impl<'o> Publishing<'o> {
     /// Chooses the unconfirmed events that wait for no earlier event of their stream or of their key. Returns their
     /// indexes in `window`.
     fn next_round(recorder: &Recorder<'_>, window: &Window<'_>) -> Vec<usize> {
-        let mut busy_streams = VecSet::new();
-        let mut busy_keys = VecSet::new();
+        let mut busy_streams = BTreeSet::new();
+        let mut busy_keys = BTreeSet::new();
         let mut round = Vec::new();
         for (index, WindowEntry { event, state }) in window.iter().take(WINDOW).enumerate() {
             if matches!(state, PublishState::Confirmed) {

@@ -6,7 +6,6 @@
 use std::mem;
 
 use catga_core::Offset;
-use catga_core::sorted::sort;
 
 use super::SubscriberProgress;
 use crate::subscribers::cursors::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
@@ -113,7 +112,7 @@ impl SubscriberProgress {
     pub(crate) fn inherit(&mut self, predecessor: &Self) {
         let mut ranges = self.ranges();
         ranges.extend(predecessor.ranges());
-        sort(&mut ranges);
+        ranges.sort();
 
         let earliest = ranges[0].after;
         let are_both_known = self.coverage.began.is_some() && predecessor.coverage.began.is_some();

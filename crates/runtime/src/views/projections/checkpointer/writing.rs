@@ -27,8 +27,6 @@ use crate::views::projections::large_state_bytes;
 use crate::views::projections::view_store::SEVERAL_BUILDS;
 use crate::views::provenance::{Doubt, Proof};
 
-const LOG_TARGET: &str = "catga_runtime::read::projector::checkpointer";
-
 /// The result of encoding a state. It is `Ok(None)` if the projection does not support checkpoints.
 pub(super) type DraftResult = Result<Option<Draft>, String>;
 
@@ -198,9 +196,9 @@ impl Checkpointer {
         let projection = self.key.projection;
         let has_failed_before = self.failures.lock().take().is_some();
         if has_failed_before {
-            tracing::info!(target: LOG_TARGET, projection, %offset, "checkpoints are written again");
+            tracing::info!(projection, %offset, "checkpoints are written again");
         } else {
-            tracing::debug!(target: LOG_TARGET, projection, %offset, bytes, "checkpoint written");
+            tracing::debug!(projection, %offset, bytes, "checkpoint written");
         }
     }
 
@@ -217,10 +215,9 @@ impl Checkpointer {
 
         let projection = self.key.projection;
         if earlier_failures > 0 {
-            tracing::debug!(target: LOG_TARGET, projection, %error, "still cannot write a checkpoint");
+            tracing::debug!(projection, %error, "still cannot write a checkpoint");
         } else {
-            tracing::warn!(target: LOG_TARGET,
-                projection, %error,
+            tracing::warn!(projection, %error,
                 "cannot write a checkpoint; the node continues, and the next start folds more \
                  events"
             );

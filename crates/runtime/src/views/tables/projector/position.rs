@@ -17,8 +17,6 @@ use crate::views::provenance::{Origin, Proof};
 use crate::views::tables::notes::{HOW_TO_REBUILD, Notes};
 use crate::views::tables::stop::Setback;
 
-const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
-
 /// If the database is ahead of this node's journal, how long to wait for the journal to catch up before asking the
 /// leader for the journal's head.
 const AHEAD_WAIT: Duration = Duration::from_millis(200);
@@ -119,8 +117,7 @@ impl TableProjector {
             self.progress.looked_ahead = Offset::ZERO;
         }
         if position < stored {
-            tracing::warn!(target: LOG_TARGET,
-                table = self.table.definition.name,
+            tracing::warn!(table = self.table.definition.name,
                 %position,
                 before = %stored,
                 "the database has lost its newest transactions, as after a failover or a restore; folding their events \

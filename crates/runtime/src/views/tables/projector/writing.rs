@@ -23,8 +23,6 @@ use crate::views::tables::outside_writes;
 use crate::views::tables::stop::Setback;
 use crate::views::tables::transaction::Transaction;
 
-const LOG_TARGET: &str = "catga_runtime::read::tables::projector";
-
 /// After this many effects that change no rows, the position is stored anyway. That limits how much of the journal the
 /// table has to read again after a restart.
 const POSITION_GAP: u64 = 10_000;
@@ -148,7 +146,7 @@ impl TableProjector {
     fn change_dead_letters(&self, change: Change) {
         if !change.replaces && change.added.counts().failed > 0 {
             let table = self.table.definition.name;
-            tracing::warn!(target: LOG_TARGET,
+            tracing::warn!(
                 table,
                 "an effect has become a dead letter of a table; see `letters table:{table}`"
             );

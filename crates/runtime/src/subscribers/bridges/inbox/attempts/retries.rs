@@ -14,8 +14,6 @@ use crate::command::catalog::JoinedError;
 use crate::subscribers::bridges::inbox::intake::Intake;
 use crate::subscribers::bridges::monitor::RetriedItem;
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::intake";
-
 /// Why an attempt at a message has failed.
 pub(super) enum AttemptError {
     /// A retryable fault, such as an overload, which could hit any message. It does not count as an attempt.
@@ -110,7 +108,7 @@ impl MessageRetries {
             AttemptError::Failed(error) if self.failed_attempts + 1 < attempts_max => {
                 self.failed_attempts += 1;
                 let name = &arrival.name;
-                tracing::warn!(target: LOG_TARGET,
+                tracing::warn!(
                     bridge = intake.target.inbox.name,
                     attempts = self.failed_attempts,
                     error = error.text,

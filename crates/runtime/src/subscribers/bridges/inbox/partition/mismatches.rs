@@ -16,8 +16,6 @@ use super::{PartitionIntake, PartitionState};
 use crate::subscribers::bridges::inbox::failed_message::{FailedMessage, PartitionNotice};
 use crate::subscribers::bridges::inbox::intake::Interruption;
 
-const LOG_TARGET: &str = "catga_runtime::read::bridge::partition";
-
 impl PartitionIntake<'_> {
     /// Moves past the unread messages that the broker has removed, to the offset `first_kept`, and reports the loss.
     pub(super) async fn pass_removed(&mut self, first_kept: u64) -> Result<(), Interruption> {
@@ -33,7 +31,7 @@ impl PartitionIntake<'_> {
         // While the dead letter about the previous loss is open, a further loss is only logged. Otherwise a topic that
         // keeps dropping messages would fill the queue of dead letters, and so pause the inbox.
         if !self.is_notice_settled(self.removal_notice_at).await? {
-            tracing::error!(target: LOG_TARGET, inbox = self.intake.target.inbox.name, "{error}");
+            tracing::error!(inbox = self.intake.target.inbox.name, "{error}");
             return self.record(next).await;
         }
 
@@ -93,7 +91,7 @@ impl PartitionIntake<'_> {
         }
         self.record(former).await?;
 
-        tracing::warn!(target: LOG_TARGET,
+        tracing::warn!(
             inbox = self.intake.target.inbox.name,
             partition = self.partition,
             offset = former.offset,
