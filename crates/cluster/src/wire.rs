@@ -72,7 +72,6 @@ message_kinds! {
     ReadIndexResponse = 9, "a read index response";
     LeaderLost = 10, "a leader loss report";
     LeaderLostResponse = 11, "a response to a leader loss report";
-    // Earlier builds use 12 and 13 for snapshots in memory, so no other message may have these numbers.
     SnapshotOffer = 14, "a snapshot offer";
     SnapshotChunk = 15, "a snapshot chunk";
     SnapshotChunkResponse = 16, "a response to a snapshot chunk";

@@ -214,7 +214,7 @@ codes! {
     Unreadable = "unreadable", Internal, NotExecuted;
     /// The outcome of the log entry is unknown; the command may have been executed.
     InDoubt = "in-doubt", Internal, Unknown;
-    /// The command needs an engine version that a member of the cluster does not support yet.
+    /// The releases of the members differ, so that the command cannot run yet.
     UpgradePending = "upgrade-pending", Unavailable, NotExecuted;
     /// The deadline passed while the saga was still running.
     SagaRunning = "saga-running", Deadline, Unknown;

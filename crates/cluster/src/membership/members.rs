@@ -37,7 +37,7 @@ impl RaftLog {
                 };
                 let leads = metrics.current_leader == Some(*id) && leader.is_some();
                 let status = MemberStatus::new(node.name.clone(), state, leads)
-                    // A build that reports no engine version supports only the first version.
+                    // A membership that was stored under the first engine version may lack the number.
                     .with_engine_version(node.version.max(EngineVersions::FIRST))
                     .with_endpoint(format!("http://{address}"));
                 let is_voter = members.voter_ids().any(|voter| voter == *id);

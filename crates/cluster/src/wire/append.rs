@@ -33,7 +33,6 @@ struct ResponseRecord {
     hint: Vec<LogIdRecord>,
 }
 
-// The outcome 2 and the tag 2 are reserved: earlier releases read them as a partial success.
 const SUCCESS: u32 = 1;
 const CONFLICT: u32 = 3;
 const HIGHER_VOTE: u32 = 4;

@@ -68,7 +68,6 @@ fn append_takes_one_round_trip_behind_others() {
     assert!(slowest < ms(40), "{slowest:?}");
 }
 
-/// Followers of former releases behave like this.
 #[test]
 fn append_that_overtakes_is_detected_and_only_sent_again() {
     let slowest = slowest_append(Some(Failpoint::AppendOvertakes));

@@ -6,8 +6,8 @@ const CATEGORY: &str = "catga.answer";
 /// The versions of the command that an answer belongs to.
 ///
 /// An effect carries them as the deletion of a record that never exists, whose key has the numbers. A new field would
-/// not do: each node encodes the effects of its history again, an older build would drop the field, and the histories
-/// of all nodes must be equal.
+/// need a new engine version: each node encodes the effects of its history again, and the histories of all nodes must be
+/// equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AnswerVersion {
     /// The version that the handler had.

@@ -18,9 +18,9 @@ pub struct RecordedOutcome {
     pub refused: bool,
     /// The encoded reply or rejection.
     pub payload: Bytes,
-    /// The code of a rejection, unless an earlier build has recorded it.
+    /// The code of a rejection, unless the stored effect lacks it.
     pub code: Option<Arc<str>>,
-    /// None if the command had no past schemas, or an earlier build has recorded the answer.
+    /// None if the command had no past schemas, or the stored effect lacks the versions.
     pub version: Option<crate::AnswerVersion>,
     /// The tenant of the command that counted. Peers do not send it.
     pub tenant: Option<Arc<str>>,

@@ -4,7 +4,7 @@
 //! checkpoint and no compaction waits for that run.
 //!
 //! The name of each file has the [stamp](Archive::compaction_stamp) of its effects. A compacted segment changes that
-//! stamp, also if the segment came from a peer, or if an earlier build has compacted it.
+//! stamp, also if the segment came from a peer.
 
 use std::sync::OnceLock;
 

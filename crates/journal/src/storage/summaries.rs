@@ -2,8 +2,7 @@
 //!
 //! They are derived: each node writes its own, no backup has them, and any of them may be deleted at any time.
 //!
-//! A summary has Bloom filters for each block of about 2,000 events. A build ignores the files of a kind that it does
-//! not know.
+//! A summary has Bloom filters for each block of about 2,000 events.
 //!
 //! | extension | what the filters have |
 //! |---|---|
@@ -16,8 +15,7 @@
 //!
 //! A filter shows no word, but can confirm a guess. So the name of a `.words` file has a stamp of the generations of
 //! its segments. The node removes each file whose stamp differs, and builds it again. It checks after a compaction, a
-//! repair, a snapshot and a checkpoint, and at a start. An earlier build ignores these files, so they stay while it
-//! runs.
+//! repair, a snapshot and a checkpoint, and at a start.
 
 mod causes;
 mod summary;
@@ -43,7 +41,7 @@ pub(crate) use self::summary::{Block, SummaryBuilder};
 pub(crate) use self::terms::Terms;
 pub(crate) use self::words::Words;
 
-/// The extension of summaries without times, which earlier builds write. They are deleted and built again.
+/// The extension of stored summaries without times. They are deleted and built again.
 const FORMER_EXTENSION: &str = ".summary";
 
 /// What the name of a file says: `FIRST-LAST`, or `FIRST-LAST-STAMP`.

@@ -140,7 +140,7 @@ fn words_are_summarized_once_they_are_wanted_and_no_file_shows_them() {
         }
         model.checkpoint().await;
         host.advance(Duration::from_secs(1)).await;
-        // This is the directory of an earlier build, which has only the other kinds of summary.
+        // A stored directory may have only the other kinds of summary.
         assert!(word_files(&host).is_empty());
         assert!(visited(&*model.journal, &search_for("secret3"), true).len() > 1200);
 
@@ -183,7 +183,7 @@ fn no_file_keeps_the_words_of_events_that_a_compaction_has_removed() {
         host.advance(Duration::from_secs(60)).await;
         assert!(!word_files(&host).contains(&oldest));
 
-        // An earlier build leaves the file when it compacts. A crash may leave an unfinished one.
+        // A stored directory may have the file from before a compaction. A crash may leave an unfinished one.
         model.checkpoint().await;
         model.journal.shutdown().await;
         let path = Path::new("/data/summaries").join(&oldest);

@@ -13,7 +13,7 @@ impl Table {
     pub(super) async fn backlog(&self) -> Result<TableBacklog, Unavailable> {
         let is_own = &self.is_own;
         // `catga.send` gives a row a UUID of version 7, whose first six bytes are its time in milliseconds. A row from
-        // the schema of an earlier release has a random UUID, and so no age.
+        // a schema that was applied without that has a random UUID, and so no age.
         let sql = format!(
             "set local statement_timeout = '10s';
              select count(*),

@@ -32,7 +32,7 @@ const PASSED_ROWS_MAX: usize = 8192;
 /// The SQL expression for the options of a row, as JSON. They follow a line break in the column `inbox`.
 pub(super) const OPTIONS: &str = r"nullif(split_part(inbox, E'\n', 2), '')";
 
-/// The SQL expression for the text `true` if the schema knows options. That of an earlier release does not.
+/// The SQL expression for the text `true` if the schema knows options. A stored schema may lack them.
 const HAS_OPTIONS: &str = "(to_regproc('catga.next_rows') is not null)::text";
 
 pub(super) struct Table {

@@ -42,7 +42,7 @@ pub(crate) const SELECT_FOREIGN_CHANGE: &str = r"
         or is_replaced and not exists (select from tables where is_replaced and name like 'catga\_%')
     order by name limit 1";
 
-/// Notes the shape of each table that has none: it is new or of an earlier release, or an operator has accepted it.
+/// Notes the shape of each table that has none: it is new or was stored without a note, or an operator has accepted it.
 pub(crate) const NOTE_SHAPES: &str = concat!(
     include_str!("schema/shapes.sql"),
     "insert into catga_notes select 'shape ' || name, convert_to(parts::text, 'UTF8') from shapes

@@ -11,7 +11,7 @@
 //! erased person.
 //!
 //! The stored form is a text too: `[encrypted KEY.TEXT]`, with both parts in base64. So it can be part of a longer
-//! text, and a node of an earlier build passes it on unchanged.
+//! text.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};

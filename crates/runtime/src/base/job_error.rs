@@ -85,8 +85,7 @@ impl JobError {
     /// Encrypts the text if the node has root keys (the master keys for personal data), so that the error may be stored
     /// and logged.
     pub(crate) fn cleaned(mut self, texts: &ErrorTexts, since: ErrorWatch) -> Self {
-        // A timeout stays readable. Its text contains none of the program's data, and an earlier build needs that text
-        // to recognize a stored error as a timeout.
+        // A timeout stays readable. Its text contains none of the program's data.
         if self.own != Some(OwnError::TimedOut) {
             *self.error = self.error.cleaned(texts, since);
         }

@@ -1,15 +1,15 @@
 //! Writes and parses the fixed parts of error texts that are stored in records or sent to other nodes.
 //!
 //! Most words of an error are only for people, and may be changed. A few parts are parsed again, and so are a stored
-//! format. Existing records contain them, and nodes of earlier builds look for them, so never change a constant here.
+//! format. Existing records contain them, so never change a constant here.
 //! Retry decisions use [`retry_hints`](super::retry_hints), not these texts.
 //!
 //! | text | format | why it is parsed |
 //! |---|---|---|
-//! | a fault | `CODE: MESSAGE (retry after N ms)` | to keep the code and the wait readable for earlier builds |
+//! | a fault | `CODE: MESSAGE (retry after N ms)` | to keep the code and the wait readable when the message is encrypted |
 //! | why a saga is blocked | ``… `NAME` …: QUOTE`` | to encrypt only the quoted text, and group sagas by name |
 //! | another application's "saga still running" | `… STATE` | to report that the saga waits for an operator there |
-//! | the error of an inbox's message | ``message `PARTITION@OFFSET`: …`` | to retry an earlier build's dead letter |
+//! | the error of an inbox's message | ``message `PARTITION@OFFSET`: …`` | to retry a dead letter that has only this text |
 //! | the answer of a cancelled saga | see [`cancel_reason`] | to hide a private reason from the caller |
 
 pub(crate) mod cancel_reason;

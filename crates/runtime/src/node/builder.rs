@@ -251,7 +251,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// open keeps its salt.
     ///
     /// By default a new journal records a random salt, so that two installations never have the same ids. Zero means no
-    /// salt, as in the journals of earlier builds.
+    /// salt, as in a journal that has recorded none.
     #[must_use]
     pub fn saga_id_salt(mut self, salt: u64) -> Self {
         self.options.saga_id_salt = Some(salt);

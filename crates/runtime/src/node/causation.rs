@@ -72,8 +72,7 @@ pub enum Actor {
     Call {
         /// The name of the command.
         command: Option<String>,
-        /// The calling application. `None` if an earlier build has run or called a send or a step in the name of a
-        /// user, since only the user was recorded then.
+        /// The calling application. `None` if the stored effect of a send or a step names only its user.
         application: Option<String>,
     },
     /// An attempt at a send.

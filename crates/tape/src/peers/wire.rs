@@ -121,8 +121,7 @@ pub(crate) struct PeerStatus {
     /// The place up to which the sender allows a cut; 0 for none.
     #[prost(uint64, tag = "10")]
     pub(crate) cut_place: u64,
-    /// The same for a cut behind a checkpoint in the store. None if the sender's build or options lack such
-    /// checkpoints.
+    /// The same for a cut behind a checkpoint in the store. None if the sender's options lack such checkpoints.
     #[prost(uint64, optional, tag = "11")]
     pub(crate) stored_cut_place: Option<u64>,
 }

@@ -10,7 +10,7 @@ pub(super) struct Introduction {
     pub(super) members: Vec<String>,
     /// Its initial membership; none on a new node.
     pub(super) initial: Option<InitialMembership>,
-    /// The newest engine version that it supports; 0 from a build that does not send it.
+    /// The newest engine version that it supports.
     pub(super) version: u32,
 }
 

@@ -9,7 +9,7 @@ pub(super) struct JoinRequest {
     /// The address of the node.
     #[prost(string, tag = "1")]
     pub(super) address: String,
-    /// The incarnation of its journal; 0 from a build that does not send it.
+    /// The incarnation of its journal.
     #[prost(uint64, tag = "2")]
     pub(super) incarnation: u64,
     /// True if a leader has confirmed the node's membership, or its stored data lists it as a member.
@@ -18,7 +18,7 @@ pub(super) struct JoinRequest {
     /// The log id of the membership in its log; none once a leader confirmed it.
     #[prost(message, optional, tag = "6")]
     pub(super) member_since: Option<LogIdRecord>,
-    /// The newest engine version that the node supports; 0 from a build that does not send it.
+    /// The newest engine version that the node supports.
     #[prost(uint32, tag = "4")]
     pub(super) version: u32,
     /// The disk of the node is full.

@@ -158,7 +158,7 @@ impl<S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Pipeline<'_, S>
             }
             _ => {}
         }
-        // A follower of an older release may handle appends out of order. The resulting conflict
+        // Appends that wait for room in the follower's queue may overtake each other. Their conflict
         // would be reported as lost entries. A real conflict recurs in the next stream.
         let is_conflict = matches!(&outcome, Ok(AppendOutcome::Conflict { .. }));
         if is_conflict && is_pipelined {

@@ -29,7 +29,7 @@ pub(super) const STATE: FrameKind = owner(5);
 pub(super) struct HardState {
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<LogId>,
-    /// The first segment that the log still needs; none from older builds.
+    /// The first segment that the log still needs; none if the stored record lacks it.
     pub(super) oldest: Option<u64>,
 }
 
@@ -39,7 +39,6 @@ struct StateRecord {
     vote: Option<VoteRecord>,
     #[prost(message, optional, tag = "2")]
     purged: Option<LogIdRecord>,
-    /// Older builds do not write it, and ignore it.
     #[prost(uint64, optional, tag = "3")]
     oldest: Option<u64>,
 }

@@ -62,7 +62,7 @@ pub(super) async fn recover(
             (number, None, segments::create(&**host, &*files, dir, number, 0, options).await?)
         }
     };
-    // The seal of the previous segment may not be durable, or a former build did not mark that the
+    // The seal of the previous segment may not be durable, or its file may lack the mark that the
     // next one exists.
     if let Some((_, before)) = used.last().filter(|(_, before)| !has_records || !before.has_next) {
         let mut before = resume(&*files, dir, before).await?;

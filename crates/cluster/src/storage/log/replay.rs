@@ -108,7 +108,7 @@ impl Replay {
         let is_needed = match self.state {
             HardState { oldest: Some(oldest), .. } => oldest < first,
             HardState { purged: None, .. } => first > 1,
-            // Older builds do not record the oldest segment, so it is inferred from missing entries.
+            // The stored state lacks the oldest segment, so it is inferred from missing entries.
             _ => self.lost_entries().is_some(),
         };
         first.checked_sub(1).filter(|_| is_needed)

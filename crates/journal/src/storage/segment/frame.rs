@@ -19,8 +19,7 @@ impl FrameKind {
     pub(super) const MARK: Self = Self(2);
     /// The last frame of a sealed file.
     pub(super) const SEAL: Self = Self(3);
-    /// Follows the seal: the next file of the series exists. Builds that do not know this kind
-    /// ignore it.
+    /// Follows the seal: the next file of the series exists.
     pub(super) const NEXT: Self = Self(4);
     /// The first kind that the file's owner defines.
     pub const OWNER: Self = Self(16);

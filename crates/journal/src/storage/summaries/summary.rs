@@ -29,7 +29,7 @@ pub(crate) trait Block: Sized {
     /// What the kind needs to read an effect.
     type Reader: Copy;
 
-    /// The kinds share a directory, in which a build ignores the files with other extensions.
+    /// The kinds share a directory, in which each ignores the files with other extensions.
     const EXTENSION: &'static str;
 
     fn add(open: &mut Self::Open, effect: &Effect, reader: Self::Reader);

@@ -38,7 +38,7 @@ pub(crate) async fn open(
     location: &Location,
 ) -> Result<(), TableError> {
     let failed = |error: Error| store_error(session, &error, &scope.schema, location);
-    // For a schema of an earlier release, in a transaction of its own so that its locks are short.
+    // For a stored schema without notes, in a transaction of its own so that its locks are short.
     let add_identities = format!("{}; {}", scope.to_write, scope.add_identities);
     // A server that is read-only fails below, with a better error.
     let _ = session.client.batch_execute(&add_identities).await;
@@ -54,7 +54,7 @@ pub(crate) async fn open(
     ended.map_err(|error| statement_error(session, &error, 0, location))
 }
 
-/// Creates the table of the notes, which the schemas of earlier releases lack.
+/// Creates the table of the notes, which a stored schema may lack.
 async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
     let (client, notes) = (&session.client, format!("{}.catga_notes", quoted(schema, '"')));
     if client.query_one("select to_regclass($1) is null", &[&notes]).await?.try_get(0)? {

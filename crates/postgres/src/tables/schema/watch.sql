@@ -24,7 +24,7 @@ begin
                 if exists (select from catga_watched where name = tg_table_name and change is not null) then
                     return null;
                 end if;
-                -- Earlier releases do not set `catga.folds`. Each of their transactions moves the position first.
+                -- A transaction that has moved the position is that of a fold.
                 insert into catga_watched (name, change)
                 select tg_table_name, format('`%s` has run `%s` on', session_user, lower(tg_op))
                 from catga_progress where xmin::text::bigint <> txid_current() % 4294967296

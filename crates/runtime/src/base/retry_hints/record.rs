@@ -1,8 +1,7 @@
 //! The stored form of [`RetryHints`]: an optional field beside the text of the last error, for example in a send's
 //! record.
 //!
-//! An earlier build does not know that field, and drops it when it rewrites the record. So a record never pairs a new
-//! error text with stale hints. If the field is missing, the hints are parsed from the text instead.
+//! If a stored record lacks that field, the hints are parsed from the text instead.
 
 use std::time::Duration;
 

@@ -1,10 +1,9 @@
 //! Reads retry hints from the text of an error. No other code bases a retry decision on an error's text.
 //!
-//! This is needed in two cases where only the text is known: an earlier build has stored the error without hints, or
+//! This is needed in two cases where only the text is known: a stored record has the error without hints, or
 //! the program has turned the error into a string. That string may also be the message of another fault.
 //!
-//! Never change the phrases in this file. Earlier builds look for them in every error, so the runtime still writes
-//! them.
+//! Never change the phrases in this file. Stored errors contain them.
 
 use std::time::Duration;
 

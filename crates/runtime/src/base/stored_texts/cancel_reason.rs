@@ -1,8 +1,7 @@
 //! Writes and parses the message with which a cancelled saga answers: `saga NAME was cancelled: REASON`.
 //!
 //! A reason may be *private*: operators can read it, but the saga's caller cannot. This is marked by a suffix on the
-//! reason's text rather than by a separate field. That way, even a leader of an earlier build, which knows nothing of
-//! private reasons, copies the mark into the answer.
+//! reason's text, which the answer copies.
 
 use crate::base::error_texts::shortened;
 

@@ -1,4 +1,4 @@
-//! Pins the texts that earlier builds store, send and parse. Never change an expected text here.
+//! Pins the texts that stored records contain. Never change an expected text here.
 
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use catga_journal::EntryTimes;
 /// The stages of a command, in the order in which it passes through them.
 ///
 /// A response to a peer lists the durations in this order, and the peer reads them by position. Adding a stage to that
-/// list would break peers with an older build, so a new stage needs a new field in the response.
+/// list changes the protocol between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
     /// The middleware added with `Builder::edge`, validation, and the wait for a place among the commands in flight.

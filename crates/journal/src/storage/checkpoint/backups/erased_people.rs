@@ -96,7 +96,7 @@ impl ErasedPeople {
     }
 
     /// Keeps the position only if `journal` has the same effect there. Otherwise another copy of its data directory may
-    /// have written the list, which then covers no part of this journal. A list of an earlier build has no stamp, and
+    /// have written the list, which then covers no part of this journal. A stored list without a stamp
     /// is trusted: reading the whole history would delay the next erasure.
     pub(crate) async fn checked(mut self, journal: &dyn Journal) -> Result<Self, BackupError> {
         let upto = self.upto(journal.incarnation());
