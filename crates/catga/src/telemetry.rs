@@ -81,6 +81,9 @@ pub fn start() -> Result<Telemetry> {
 /// As [`start`], with `variables` instead of the process environment. Pass the variables of a configuration to apply
 /// its `traces` section.
 ///
+/// OpenTelemetry itself reads the variables for headers, compression, resource attributes, and the delay and size of
+/// batches. Those always come from the process.
+///
 /// ```
 /// let variables = catga::Environment::from_iter([("LOG_FORMAT", "json")]); // or `config.variables()`
 /// let _telemetry = catga::telemetry::start_from(&variables)?;
@@ -139,6 +142,7 @@ pub fn layer_from(variables: &Environment) -> Result<(Tracer, Telemetry)> {
 /// - Use the OpenTelemetry crates that this module exports, since the versions must match.
 /// - Filter the whole subscriber. A filter on the log's layer does not apply to spans.
 /// - `OTEL_TRACES_SAMPLER` chooses which calls are traced; your own sampler does not.
+/// - Use a processor that never blocks, such as a `BatchSpanProcessor`. A call passes its spans to `on_end` itself.
 /// - `catga_spans_lost_total` does not count what your processor drops.
 ///
 /// ```
@@ -159,13 +163,13 @@ pub fn layer_from(variables: &Environment) -> Result<(Tracer, Telemetry)> {
 /// ```
 ///
 /// # Errors
-/// When no thread can be started.
+/// None at present.
 #[cfg(feature = "otlp")]
 pub fn layer_into(
     variables: &Environment,
     processor: impl opentelemetry_sdk::trace::SpanProcessor + 'static,
 ) -> Result<(Tracer, SharedProcessor, Telemetry)> {
-    let (tracer, processor) = Tracer::start_into(variables, processor)?;
+    let (tracer, processor) = Tracer::start_into(variables, processor);
     Ok((tracer.clone(), processor, Telemetry { tracer, logging: None }))
 }
 

@@ -1,5 +1,5 @@
-//! Owns the way of spans out of the process. Ended spans come in from requests, which only put them into a queue. A
-//! thread makes spans of OpenTelemetry of them, and gives them to a collector or to the program's own SDK.
+//! Gives ended spans to OpenTelemetry: to its batch processor, which sends them to a collector, or to a processor of
+//! the program's own SDK.
 
 mod collector;
 #[cfg(feature = "otlp-grpc")]
@@ -8,32 +8,27 @@ mod http;
 mod limits;
 mod processor;
 mod program_spans;
-mod queue;
 mod resource;
 mod settings;
 mod span_data;
 mod variables;
 
 #[cfg(test)]
-mod fuzz;
-#[cfg(test)]
 mod tests;
 
 use std::io;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use catga_core::TraceContext;
 use catga_host::Environment;
-use opentelemetry_sdk::trace::SpanProcessor;
-use tokio::runtime::{Builder, Runtime};
+use opentelemetry_sdk::error::OTelSdkError;
+use opentelemetry_sdk::trace::{SpanData, SpanProcessor};
 
 use self::collector::Collector;
 use self::limits::Limits;
 pub use self::processor::SharedProcessor;
 use self::program_spans::ProgramSpans;
-use self::queue::{BatchOptions, QueuedSpan, SpanQueue};
 use self::settings::CollectorSettings;
 use self::variables::Variables;
 use crate::Span;
@@ -42,8 +37,21 @@ use crate::tracer::Notices;
 /// Takes the spans of a process.
 #[derive(Debug)]
 pub(crate) struct Exporter {
-    queue: Arc<SpanQueue>,
+    sink: Arc<Sink>,
     program_spans: ProgramSpans,
+}
+
+/// Takes the spans of nodes, and those that their handlers open.
+#[derive(Debug)]
+struct Sink {
+    limits: Limits,
+    destination: Destination,
+}
+
+#[derive(Debug)]
+enum Destination {
+    Collector(Collector),
+    Program(SharedProcessor),
 }
 
 impl Exporter {
@@ -57,66 +65,55 @@ impl Exporter {
         let Ok(Some(settings)) = read.map_err(|why| notices.failure = Some(why)) else {
             return Ok(None);
         };
-        let exporter = Self::new(&mut variables);
-        let queue = Arc::clone(&exporter.queue);
-        exporter.spawn(move |runtime| {
-            runtime.block_on(async { Collector::new(settings).send_all(&queue).await });
-        })?;
-        Ok(Some(exporter))
+        let collector = Collector::start(&settings)?;
+        Ok(Some(Self::new(&mut variables, Destination::Collector(collector))))
     }
 
     pub(crate) fn start_into(
         environment: &Environment,
         notices: &mut Notices,
-        processor: Box<dyn SpanProcessor>,
-    ) -> io::Result<(Self, SharedProcessor)> {
-        let exporter = Self::new(&mut Variables::new(environment, &mut notices.warnings));
-        let shared = SharedProcessor::new(processor, Arc::clone(&exporter.queue));
-        let fed = shared.clone();
-        exporter.spawn(move |runtime| fed.feed(runtime))?;
-        Ok((exporter, shared))
+        processor: SharedProcessor,
+    ) -> Self {
+        let mut variables = Variables::new(environment, &mut notices.warnings);
+        Self::new(&mut variables, Destination::Program(processor))
     }
 
-    fn new(variables: &mut Variables<'_>) -> Self {
-        let (batching, limits) = (BatchOptions::read(variables), Limits::read(variables));
-        let queue = Arc::new(SpanQueue::new(batching, limits));
-        Self { program_spans: ProgramSpans::new(&queue), queue }
+    fn new(variables: &mut Variables<'_>, destination: Destination) -> Self {
+        let sink = Arc::new(Sink { limits: Limits::read(variables), destination });
+        Self { program_spans: ProgramSpans::new(&sink), sink }
     }
 
-    /// The thread has a runtime of its own, since that of the program may be busy or gone.
-    fn spawn(&self, work: impl FnOnce(&Runtime) + Send + 'static) -> io::Result<()> {
-        let queue = Arc::clone(&self.queue);
-        let run = move || {
-            match Builder::new_current_thread().enable_all().max_blocking_threads(2).build() {
-                Ok(runtime) => {
-                    work(&runtime);
-                    // An ordinary drop would wait for a name lookup that hangs.
-                    runtime.shutdown_background();
-                }
-                Err(error) => tracing::error!(%error, "cannot start the export of traces"),
-            }
-            queue.end();
-        };
-        thread::Builder::new().name("otlp".to_owned()).spawn(run).map(drop)
-    }
-
-    /// Queues all of `spans`, or drops all of them. It never waits for the collector.
+    /// Takes the spans of one call. It never waits for the collector.
     pub(crate) fn export(&self, spans: Vec<Span>) {
-        self.queue.push(spans.into_iter().map(QueuedSpan::OfNode));
+        self.sink.push(spans.into_iter().map(span_data::of));
     }
 
     pub(crate) fn lost_spans(&self) -> u64 {
-        self.queue.lost_spans()
+        self.collector().map_or(0, Collector::lost_spans)
     }
 
     /// Why the last batch was dropped, if it was.
     pub(crate) fn refusal(&self) -> Option<String> {
-        self.queue.refusal()
+        self.collector()?.refusal()
     }
 
-    /// Sends what is queued, for at most `wait`, and stops.
+    fn collector(&self) -> Option<&Collector> {
+        match &self.sink.destination {
+            Destination::Collector(collector) => Some(collector),
+            Destination::Program(_) => None,
+        }
+    }
+
+    /// Sends what is queued for a collector, for at most `wait`, and stops. A processor of the program is only flushed.
     pub(crate) fn shut_down(&self, wait: Duration) {
-        self.queue.shut_down(wait);
+        let result = match &self.sink.destination {
+            Destination::Collector(collector) => collector.shut_down(wait),
+            Destination::Program(processor) => processor.force_flush(),
+        };
+        match result {
+            Ok(()) | Err(OTelSdkError::AlreadyShutdown) => {}
+            Err(error) => tracing::warn!(%error, "the last spans were not exported"),
+        }
     }
 
     /// Notes that a node starts under the subscriber of this thread.
@@ -127,5 +124,18 @@ impl Exporter {
     /// The current span of the program's own SDK, and its `tracestate`.
     pub(crate) fn current_span(&self) -> Option<(TraceContext, Option<Arc<str>>)> {
         self.program_spans.current()
+    }
+}
+
+impl Sink {
+    fn push(&self, spans: impl ExactSizeIterator<Item = SpanData>) {
+        let spans = spans.map(|mut span| {
+            self.limits.apply(&mut span);
+            span
+        });
+        match &self.destination {
+            Destination::Collector(collector) => collector.push(spans),
+            Destination::Program(processor) => spans.for_each(|span| processor.on_end(span)),
+        }
     }
 }

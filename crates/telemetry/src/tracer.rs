@@ -58,18 +58,15 @@ impl Tracer {
     }
 
     /// As [`start`](Self::start), but the spans go to `processor`, whatever collector the variables name.
-    ///
-    /// # Errors
-    /// When no thread can be started.
     #[cfg(feature = "otlp")]
     pub fn start_into(
         variables: &Environment,
         processor: impl opentelemetry_sdk::trace::SpanProcessor + 'static,
-    ) -> io::Result<(Self, SharedProcessor)> {
+    ) -> (Self, SharedProcessor) {
         let mut notices = Notices::default();
-        let (exporter, shared) =
-            Exporter::start_into(variables, &mut notices, Box::new(processor))?;
-        Ok((Self::new(variables, Some(exporter), notices), shared))
+        let shared = SharedProcessor::new(processor);
+        let exporter = Exporter::start_into(variables, &mut notices, shared.clone());
+        (Self::new(variables, Some(exporter), notices), shared)
     }
 
     fn new(variables: &Environment, exporter: Option<Exporter>, mut notices: Notices) -> Self {
@@ -91,7 +88,8 @@ impl Tracer {
         }))
     }
 
-    /// Exports the remaining spans, for at most `wait`. Later spans are dropped.
+    /// Exports the remaining spans, for at most `wait`. Later spans are dropped. With a processor of the program, it
+    /// only flushes that processor.
     pub fn shut_down(&self, wait: Duration) {
         if let Some(exporter) = &self.0.exporter {
             exporter.shut_down(wait);

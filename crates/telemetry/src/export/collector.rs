@@ -1,144 +1,143 @@
-//! Sends batches to a collector, and keeps them while it is away.
-//!
-//! The retries of `opentelemetry-otlp` are switched off: they hide the cause of an outage, and a shutdown cannot end
-//! their waits.
+//! Sends spans to a collector by the batch processor and the exporters of OpenTelemetry, and counts those that are lost.
 
-use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use catga_client::Connector;
-use catga_host::TokioHost;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
-use opentelemetry_sdk::trace::SpanData;
-use tokio::time::{Instant, timeout};
+use catga_host::{IoThread, TokioHost};
+use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use opentelemetry_sdk::trace::{
+    BatchConfigBuilder, BatchSpanProcessor, SpanData, SpanExporter, SpanProcessor,
+};
+use tokio::sync::Semaphore;
 
-#[cfg(feature = "otlp-grpc")]
-use super::grpc::GrpcExporter;
-use super::http::HttpExporter;
-use super::queue::SpanQueue;
-use super::settings::CollectorSettings;
+use super::settings::{CollectorSettings, Protocol};
 
-/// The wait before the second attempt. It doubles up to [`WAIT_MAX`].
-const FIRST_WAIT: Duration = Duration::from_millis(200);
-const WAIT_MAX: Duration = Duration::from_secs(4);
-
-/// Limits the wait that a collector asks for.
-const ASKED_WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// How long one batch is retried. Without a limit, a batch that is never taken would stop all others.
-const RETRY_TIME: Duration = Duration::from_secs(300);
-
-/// The answer to one request.
-pub(super) type Sent = Result<ExportTraceServiceResponse, Refusal>;
-
-pub(super) struct Refusal {
-    pub(super) why: String,
-    /// The least wait before the next attempt; none if the specification of OTLP forbids one.
-    pub(super) retry_after: Option<Duration>,
-}
-
-impl Refusal {
-    pub(super) fn temporary(why: impl ToString) -> Self {
-        Self { why: why.to_string(), retry_after: Some(Duration::ZERO) }
-    }
-}
-
+#[derive(Debug)]
 pub(super) struct Collector {
-    protocol: Protocol,
+    processor: BatchSpanProcessor,
+    tally: Arc<Tally>,
+}
+
+#[derive(Debug)]
+struct Tally {
+    /// The free places in the queue of the processor. It would drop spans without telling how many, which
+    /// `catga_spans_lost_total` must count.
+    room: Semaphore,
+    lost: AtomicU64,
+    /// Why the last batch was dropped, if it was.
+    refusal: Mutex<Option<String>>,
+}
+
+/// Runs the exporter of OTLP on a runtime, which the thread of the processor lacks, and notes its results.
+#[derive(Debug)]
+struct TalliedExporter {
+    exporter: Arc<opentelemetry_otlp::SpanExporter>,
+    /// The runtime of the program may be busy or gone.
+    io_thread: IoThread,
     /// For logs: without the query, which may contain a token.
     endpoint: String,
-    timeout: Duration,
-    /// An outage is logged when it begins, when it first loses spans, and when it ends.
-    is_away: bool,
-    is_losing: bool,
-}
-
-enum Protocol {
-    Http(Box<HttpExporter>),
-    #[cfg(feature = "otlp-grpc")]
-    Grpc(Box<GrpcExporter>),
+    tally: Arc<Tally>,
 }
 
 impl Collector {
-    /// Needs a runtime.
-    pub(super) fn new(settings: CollectorSettings) -> Self {
-        let mut connector =
-            Connector::new(Arc::new(TokioHost::current())).proxies(settings.proxies.clone());
-        if let Some(tls) = &settings.tls {
-            connector = connector.tls(Arc::clone(tls));
-        }
+    pub(super) fn start(settings: &CollectorSettings) -> io::Result<Self> {
+        let io_thread = IoThread::start("otlp", 1)?;
+        let exporter = Arc::new(exporter(settings, &io_thread)?);
+        let tally = Arc::new(Tally {
+            room: Semaphore::new(settings.queue_spans),
+            lost: AtomicU64::new(0),
+            refusal: Mutex::default(),
+        });
         let endpoint = settings.endpoint.to_string();
         let endpoint = endpoint.split('?').next().unwrap_or_default().to_owned();
-        let timeout = settings.timeout;
-        let protocol = match settings.is_grpc {
-            #[cfg(feature = "otlp-grpc")]
-            true => Protocol::Grpc(GrpcExporter::new(settings, connector).into()),
-            #[cfg(not(feature = "otlp-grpc"))]
-            true => unreachable!("the settings refuse gRPC in this build"),
-            false => Protocol::Http(HttpExporter::new(settings, connector).into()),
+        let exporter = TalliedExporter { exporter, io_thread, endpoint, tally: Arc::clone(&tally) };
+        let config = BatchConfigBuilder::default().with_max_queue_size(settings.queue_spans);
+        Ok(Self { processor: BatchSpanProcessor::new(exporter, config.build()), tally })
+    }
+
+    /// Queues all of `spans`, or drops all of them.
+    pub(super) fn push(&self, spans: impl ExactSizeIterator<Item = SpanData>) {
+        let Ok(places) = self.tally.room.try_acquire_many(spans.len() as u32) else {
+            return self.tally.count_lost(spans.len());
         };
-        Self { protocol, endpoint, timeout, is_away: false, is_losing: false }
+        places.forget();
+        spans.for_each(|span| self.processor.on_end(span));
     }
 
-    /// Sends batches until the queue is closed and empty.
-    pub(super) async fn send_all(mut self, queue: &SpanQueue) {
-        while queue.has_batch().await {
-            let spans = queue.take_batch();
-            let (lost, error) = match self.deliver(&spans, queue).await {
-                Ok(response) => response.partial_success.map_or_else(Default::default, |partial| {
-                    let rejected = usize::try_from(partial.rejected_spans).unwrap_or(0);
-                    (rejected.min(spans.len()), format!("rejected: {}", partial.error_message))
-                }),
-                Err(refusal) => (spans.len(), refusal.why),
-            };
-            queue.set_refusal((lost > 0 && lost == spans.len()).then(|| error.clone()));
-            queue.count_lost(lost);
-            let endpoint = &self.endpoint;
-            if lost > 0 && !self.is_losing {
-                tracing::warn!(endpoint, error, "cannot export spans: they are dropped");
-            } else if lost == 0 && self.is_away {
-                tracing::info!(endpoint, "the collector takes spans again");
-            }
-            (self.is_away, self.is_losing) = (lost > 0, lost > 0);
-        }
+    pub(super) fn lost_spans(&self) -> u64 {
+        self.tally.lost.load(Ordering::Relaxed)
     }
 
-    /// After the queue has closed, it makes only one more attempt, or two for a new batch.
-    async fn deliver(&mut self, spans: &[SpanData], queue: &SpanQueue) -> Sent {
-        let (since, mut wait) = (Instant::now(), FIRST_WAIT);
-        loop {
-            // One failure is usual: the collector may have closed an idle connection.
-            let is_first = wait == FIRST_WAIT;
-            let is_last = !is_first && (queue.is_closed() || since.elapsed() > RETRY_TIME);
-            let (error, asked) = match self.attempt(spans.to_vec()).await {
-                Err(Refusal { why, retry_after: Some(asked) }) if !is_last => (why, asked),
-                sent => return sent,
-            };
-            if !is_first && !std::mem::replace(&mut self.is_away, true) {
-                let endpoint = &self.endpoint;
-                tracing::warn!(endpoint, error, "cannot export spans: they wait for the collector");
-            }
-            queue.pause(with_jitter(wait.max(asked.min(ASKED_WAIT_MAX)))).await;
-            wait = WAIT_MAX.min(2 * wait);
-        }
+    pub(super) fn refusal(&self) -> Option<String> {
+        self.tally.refusal().clone()
     }
 
-    async fn attempt(&mut self, spans: Vec<SpanData>) -> Sent {
-        let limit = self.timeout;
-        let sending = async {
-            match &mut self.protocol {
-                Protocol::Http(exporter) => exporter.send(spans).await,
-                #[cfg(feature = "otlp-grpc")]
-                Protocol::Grpc(exporter) => exporter.send(spans).await,
-            }
-        };
-        let late = |_| Err(Refusal::temporary(format_args!("no response within {limit:?}")));
-        timeout(limit, sending).await.unwrap_or_else(late)
+    /// Sends what is queued, for at most `wait`. Later spans count as lost.
+    pub(super) fn shut_down(&self, wait: Duration) -> OTelSdkResult {
+        self.tally.room.close();
+        self.processor.shutdown_with_timeout(wait)
     }
 }
 
-/// Adds up to 25%, so that the nodes do not return all at once.
-fn with_jitter(wait: Duration) -> Duration {
-    wait + wait * u32::from(RandomState::new().hash_one(()) as u8) / 1024
+fn exporter(
+    settings: &CollectorSettings,
+    io_thread: &IoThread,
+) -> io::Result<opentelemetry_otlp::SpanExporter> {
+    let _runtime = io_thread.enter();
+    let host = Arc::new(TokioHost::current());
+    let mut connector = Connector::new(host).proxies(settings.proxies.clone());
+    if let Some(tls) = &settings.tls {
+        connector = connector.tls(Arc::clone(tls));
+    }
+    let built = match settings.protocol {
+        Protocol::Http => super::http::exporter(settings, connector),
+        #[cfg(feature = "otlp-grpc")]
+        Protocol::Grpc => super::grpc::exporter(settings, connector),
+    };
+    let mut exporter = built.map_err(io::Error::other)?;
+    exporter.set_resource(&settings.resource);
+    Ok(exporter)
+}
+
+impl Tally {
+    fn count_lost(&self, spans: usize) {
+        self.lost.fetch_add(spans as u64, Ordering::Relaxed);
+    }
+
+    fn refusal(&self) -> MutexGuard<'_, Option<String>> {
+        self.refusal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl SpanExporter for TalliedExporter {
+    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let spans = batch.len();
+        self.tally.room.add_permits(spans);
+        let exporter = Arc::clone(&self.exporter);
+        let task = self.io_thread.spawn(async move { exporter.export(batch).await });
+        let result = task
+            .await
+            .unwrap_or_else(|error| Err(OTelSdkError::InternalFailure(error.to_string())));
+
+        let endpoint = &self.endpoint;
+        match &result {
+            Ok(()) => {
+                let was_losing = self.tally.refusal().take().is_some();
+                if was_losing {
+                    tracing::info!(endpoint, "the collector takes spans again");
+                }
+            }
+            Err(error) => {
+                let was_losing = self.tally.refusal().replace(error.to_string()).is_some();
+                self.tally.count_lost(spans);
+                if !was_losing {
+                    tracing::warn!(endpoint, %error, "cannot export spans: they are dropped");
+                }
+            }
+        }
+        result
+    }
 }

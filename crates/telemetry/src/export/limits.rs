@@ -10,7 +10,8 @@ use crate::span::TEXT_BYTES_MAX;
 /// The default of OpenTelemetry for each count.
 const COUNT: u32 = 128;
 
-/// How large a span may be. The SDK limits the counts while a span is open, but has no limit for texts.
+/// How large a span may be. The SDK limits the counts while a span is open. But it reads only three of these standard
+/// variables, and has no limit for texts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     pub(super) counts: SpanLimits,

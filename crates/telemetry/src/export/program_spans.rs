@@ -23,8 +23,7 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
-use super::queue::{QueuedSpan, SpanQueue};
-use super::span_data;
+use super::{Sink, span_data};
 use crate::Tracer;
 use crate::node_tracer::SAMPLED;
 
@@ -53,11 +52,11 @@ enum Recorder {
 struct InCall(TraceContext);
 
 impl ProgramSpans {
-    pub(super) fn new(queue: &Arc<SpanQueue>) -> Self {
+    pub(super) fn new(sink: &Arc<Sink>) -> Self {
         let provider = SdkTracerProvider::builder()
             .with_sampler(Sampler::AlwaysOn)
-            .with_span_limits(queue.limits.counts)
-            .with_span_processor(IntoQueue(Arc::clone(queue)));
+            .with_span_limits(sink.limits.counts)
+            .with_span_processor(IntoSink(Arc::clone(sink)));
         let tracer = provider.build().tracer_with_scope(span_data::scope());
         Self { tracer, recorder: OnceLock::new() }
     }
@@ -203,14 +202,13 @@ impl<S: Subscriber> Layer<S> for ReleaseParent {
 }
 
 #[derive(Debug)]
-struct IntoQueue(Arc<SpanQueue>);
+struct IntoSink(Arc<Sink>);
 
-impl SpanProcessor for IntoQueue {
+impl SpanProcessor for IntoSink {
     fn on_start(&self, _: &mut Span, _: &opentelemetry::Context) {}
 
-    fn on_end(&self, mut span: SpanData) {
-        self.0.limits.apply(&mut span);
-        self.0.push([QueuedSpan::OfProgram(span.into())].into_iter());
+    fn on_end(&self, span: SpanData) {
+        self.0.push(std::iter::once(span));
     }
 
     fn force_flush(&self) -> OTelSdkResult {

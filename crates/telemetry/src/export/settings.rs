@@ -1,27 +1,26 @@
 //! Where the collector is, and how to talk to it (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>).
+//!
+//! The crates of OpenTelemetry read the variables for headers, compression, batches and resource attributes from the
+//! process. This module reads those that they cannot:
+//! - They do not see the setting `traces.endpoint`, and their errors would show the password in an endpoint.
+//! - They know no variables for certificates, for proxies, or for switching traces off.
+//! - They apply no timeout to a client or a channel that is given to them.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_client::Proxies;
-use catga_client::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use catga_client::http::Uri;
 use catga_host::tls_client::TlsClient;
+use opentelemetry_otlp::OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT as TIMEOUT;
 use opentelemetry_sdk::Resource;
 use rustls::ClientConfig;
 
 use super::resource;
-use super::variables::{Variables, pairs};
+use super::variables::Variables;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Variables that have no effect: the name, the value that needs no warning, and the reason.
-const IGNORED: [(&str, &str, &str); 5] = [
-    ("OTEL_METRICS_EXPORTER", "none", "collectors read the metrics at /metrics"),
-    ("OTEL_LOGS_EXPORTER", "none", "the log goes to standard error"),
-    ("OTEL_PROPAGATORS", "tracecontext", "only `traceparent` and `tracestate` are read"),
-    ("OTEL_CONFIG_FILE", "", "only variables are read"),
-    ("OTEL_EXPERIMENTAL_CONFIG_FILE", "", "only variables are read"),
-];
+/// A busy node samples the calls of a whole second at its start. Their spans would overflow the SDK's default of 2048.
+const QUEUE_SPANS: u32 = 8192;
 
 /// The variable of an option: that for traces if it is set, else that for all signals.
 macro_rules! option {
@@ -33,13 +32,19 @@ macro_rules! option {
     };
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Protocol {
+    Http,
+    #[cfg(feature = "otlp-grpc")]
+    Grpc,
+}
+
 pub(super) struct CollectorSettings {
-    pub(super) is_grpc: bool,
+    pub(super) protocol: Protocol,
     pub(super) endpoint: Uri,
-    pub(super) headers: HeaderMap,
-    /// For each attempt.
+    /// For each attempt. No retry begins later than this after the first attempt.
     pub(super) timeout: Duration,
-    pub(super) is_gzip: bool,
+    pub(super) queue_spans: usize,
     /// Some for `https`.
     pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) proxies: Proxies,
@@ -55,32 +60,20 @@ impl CollectorSettings {
         if !is_wanted(variables) {
             return Ok(None);
         }
-        let protocol = option!(variables, "PROTOCOL");
-        let is_grpc = variables.choice(protocol, &["http/protobuf", "grpc"]) == Some("grpc");
-        if is_grpc && !cfg!(feature = "otlp-grpc") {
-            return Err(format!(
-                "{protocol} is grpc, which this build lacks: build it with the feature `otlp-grpc`, or use \
-                 http/protobuf, which collectors take at port 4318"
-            ));
-        }
-        for (name, fitting, why) in IGNORED {
-            if variables.word(name).is_some_and(|value| value != fitting) {
-                variables.ignore(name, why);
-            }
-        }
+        let protocol = protocol(variables)?;
+        let is_grpc = protocol != Protocol::Http;
         let endpoint = endpoint(variables, is_grpc)?;
         let is_tls = endpoint.scheme_str() == Some("https");
         let timeout = variables.timeout(option!(variables, "TIMEOUT")).unwrap_or(TIMEOUT);
-        let compression = variables.choice(option!(variables, "COMPRESSION"), &["gzip", "none"]);
+        let queue_spans = variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 1).unwrap_or(QUEUE_SPANS);
         Ok(Some(Self {
-            is_grpc,
+            protocol,
             endpoint,
-            headers: headers(variables),
             timeout: timeout.min(variables.timeout("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(timeout)),
-            is_gzip: compression == Some("gzip"),
+            queue_spans: queue_spans as usize,
             tls: is_tls.then(|| tls(variables, is_grpc)).transpose()?,
             proxies: Proxies::of(variables.environment),
-            resource: resource::read(variables),
+            resource: resource::detect(variables.text("OTEL_SERVICE_NAME")),
         }))
     }
 }
@@ -98,6 +91,20 @@ fn is_wanted(variables: &mut Variables<'_>) -> bool {
         variables.ignore(&format!("`{name}` in {NAME}"), "the only exporter is otlp");
     }
     !known.is_empty() || variables.environment.is_set(option!(variables, "ENDPOINT"))
+}
+
+fn protocol(variables: &mut Variables<'_>) -> Result<Protocol, String> {
+    let name = option!(variables, "PROTOCOL");
+    match variables.choice(name, &["http/protobuf", "grpc"]) {
+        #[cfg(feature = "otlp-grpc")]
+        Some("grpc") => Ok(Protocol::Grpc),
+        #[cfg(not(feature = "otlp-grpc"))]
+        Some("grpc") => Err(format!(
+            "{name} is grpc, which this build lacks: build it with the feature `otlp-grpc`, or use \
+             http/protobuf, which collectors take at port 4318"
+        )),
+        _ => Ok(Protocol::Http),
+    }
 }
 
 fn endpoint(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Uri, String> {
@@ -123,23 +130,6 @@ fn endpoint(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Uri, String>
         matches!(url.scheme_str(), Some("http" | "https")) && !host.is_empty() && is_plain
     });
     url.ok_or_else(|| format!("{name} must be a URL without a user or a password, such as {usual}"))
-}
-
-fn headers(variables: &mut Variables<'_>) -> HeaderMap {
-    let (name, mut headers) = (option!(variables, "HEADERS"), HeaderMap::new());
-    let text = variables.secret(name).map_err(|error| variables.ignore(name, error));
-    for (number, pair) in (1..).zip(pairs(&text.unwrap_or_default().unwrap_or_default())) {
-        let appended = pair.and_then(|(key, value)| {
-            let mut value = HeaderValue::try_from(value).ok()?;
-            value.set_sensitive(true);
-            headers.try_append(HeaderName::try_from(key).ok()?, value).ok()
-        });
-        if appended.is_none() {
-            let entry = format!("entry {number} of {name}");
-            variables.ignore(&entry, "it must be a header, such as api-key=1234");
-        }
-    }
-    headers
 }
 
 fn tls(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Arc<ClientConfig>, String> {
@@ -217,7 +207,9 @@ mod tests {
     #[test]
     fn grpc_needs_its_feature() {
         match read(&[(PROTOCOL, "grpc")]) {
-            Ok((settings, _)) => assert!(settings.is_some_and(|it| it.is_grpc)),
+            Ok((settings, _)) => {
+                assert!(settings.is_some_and(|read| read.protocol != Protocol::Http))
+            }
             Err(error) => assert!(!cfg!(feature = "otlp-grpc") && error.contains("`otlp-grpc`")),
         }
     }
@@ -240,21 +232,15 @@ mod tests {
     fn another_invalid_variable_is_named_and_traces_go_on() {
         for given in [
             (PROTOCOL, "http/json"),
-            ("OTEL_EXPORTER_OTLP_HEADERS", "Authorization: hunter2"),
-            ("OTEL_EXPORTER_OTLP_HEADERS", "\"key=hunter2\""),
-            ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "key=hunter2%0A"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "-1"),
-            ("OTEL_EXPORTER_OTLP_COMPRESSION", "zstd"),
-            ("OTEL_RESOURCE_ATTRIBUTES", "shop"),
             ("OTEL_SERVICE_NAME", "\"shop\""),
             ("OTEL_SDK_DISABLED", "1"),
             ("OTEL_TRACES_EXPORTER", "zipkin"),
-            ("OTEL_METRICS_EXPORTER", "otlp"),
         ] {
             let (settings, warnings) = read(&[given]).expect(given.0);
-            assert!(warnings.contains(given.0) && !warnings.contains("hunter2"), "{warnings}");
-            assert_eq!(settings.map(|it| (it.timeout, it.headers.len())), Some((TIMEOUT, 0)));
+            assert!(warnings.contains(given.0), "{warnings}");
+            assert_eq!(settings.map(|read| read.timeout), Some(TIMEOUT));
         }
     }
 
@@ -263,7 +249,7 @@ mod tests {
         let timeout = |given| read(given).expect("valid").0.expect("settings").timeout;
         let none = ("OTEL_EXPORTER_OTLP_TIMEOUT", "0");
         let of_batches = [none, ("OTEL_BSP_EXPORT_TIMEOUT", "7")];
-        assert_eq!(timeout(&of_batches[..1]), Duration::MAX);
+        assert!(timeout(&of_batches[..1]) > Duration::from_secs(30 * 86_400));
         assert_eq!(timeout(&of_batches), Duration::from_millis(7));
     }
 }

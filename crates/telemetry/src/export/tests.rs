@@ -1,6 +1,7 @@
 mod collector;
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -47,7 +48,6 @@ fn exporting(
     let variables = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", &*collector.endpoint),
         ("OTEL_EXPORTER_OTLP_PROTOCOL", protocol),
-        ("OTEL_BSP_SCHEDULE_DELAY", "0"),
     ];
     let tracer = Tracer::start(&variables.iter().chain(more).copied().collect()).expect("a thread");
     let _default = tracing_subscriber::registry().with(tracer.clone()).set_default();
@@ -73,50 +73,78 @@ fn first_name(spans: &ResourceSpans) -> &str {
     &spans.scope_spans[0].spans[0].name
 }
 
+/// OpenTelemetry reads `variables` from the process. So this runs `test` in a child that has them, and returns false.
+/// In that child, it returns true.
+fn is_in_process_with(test: &str, variables: &[(&str, &str)]) -> bool {
+    if variables.iter().all(|(name, value)| std::env::var(name).is_ok_and(|set| set == *value)) {
+        return true;
+    }
+    let mut child = Command::new(std::env::current_exe().expect("a path"));
+    let output = child.arg(test).envs(variables.iter().copied()).output().expect("it starts");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    false
+}
+
 #[test]
-fn a_batch_waits_for_a_collector_that_restarts_and_what_it_refuses_is_counted() {
+fn a_batch_is_retried_if_the_collector_may_take_it_later_and_counted_if_it_is_refused() {
+    if !is_in_process_with("a_batch_is_retried", &[("OTEL_BSP_SCHEDULE_DELAY", "1")]) {
+        return;
+    }
     for protocol in protocols() {
-        let outages = [Answer::Breaks, Answer::Refuses(503, 14)];
-        let refusals = [Answer::Rejects(0), Answer::Refuses(400, 3), Answer::Rejects(1)];
-        let collector = Collector::start(None, [&outages[..], &refusals].concat());
+        let answers = vec![Answer::Refuses(400, 3), Answer::Refuses(503, 14)];
+        let collector = Collector::start(None, answers);
         let (tracer, node) =
             exporting(&collector, protocol, &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")]);
-        for (name, attempts) in [("kept", 3), ("refused", 1), ("rejected", 1), ("taken", 1)] {
+        for (name, attempts) in [("refused", 1), ("retried", 2)] {
             call(&node, name, None, || ());
             (0..attempts).for_each(|_| assert_eq!(first_name(&collector.next().1), name));
         }
         tracer.shut_down(WAIT);
-        assert_eq!((node.lost_spans(), collector.is_idle()), (2, true), "{protocol}");
+        assert!(collector.is_idle(), "{protocol}");
+        assert_eq!((node.lost_spans(), node.export_refusal()), (1, None), "{protocol}");
     }
 }
 
 #[test]
-fn the_last_batch_outlasts_a_broken_connection() {
+fn the_export_goes_on_after_a_broken_connection() {
     for protocol in protocols() {
         let collector = Collector::start(None, vec![Answer::Breaks]);
-        let (tracer, node) =
-            exporting(&collector, protocol, &[("OTEL_BSP_SCHEDULE_DELAY", "3600000")]);
-        call(&node, "last", None, || ());
+        // Each span fills the queue, and so is sent at once.
+        let (tracer, node) = exporting(&collector, protocol, &[("OTEL_BSP_MAX_QUEUE_SIZE", "1")]);
+        call(&node, "first", None, || ());
+        collector.next();
+        call(&node, "second", None, || ());
+        while first_name(&collector.next().1) != "second" {}
         tracer.shut_down(WAIT);
-        assert_eq!(node.lost_spans(), 0, "{protocol}");
-        assert_eq!(collector.next().1, collector.next().1);
+        assert_eq!(node.export_refusal(), None, "{protocol}");
     }
 }
 
 #[test]
-fn a_request_without_a_response_is_made_again() {
+fn a_batch_without_a_response_is_reported_without_the_token_of_its_endpoint() {
     for protocol in protocols() {
-        let collector = Collector::start(None, vec![Answer::Hangs]);
+        let mut collector = Collector::start(None, vec![Answer::Hangs]);
+        collector.endpoint.push_str("?token=hunter2");
         let (tracer, node) =
             exporting(&collector, protocol, &[("OTEL_EXPORTER_OTLP_TIMEOUT", "200")]);
         call(&node, "late", None, || ());
-        assert_eq!(collector.next().1, collector.next().1);
         tracer.shut_down(WAIT);
+        assert_eq!(node.lost_spans(), 1, "{protocol}");
+        let refusal = node.export_refusal().expect(protocol);
+        assert!(!refusal.contains("hunter2"), "{refusal}");
     }
 }
 
 #[test]
 fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
+    let of_process = [
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "GZIP"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "invalid, Authorization=Bearer%2012%2534"),
+        ("OTEL_RESOURCE_ATTRIBUTES", "service.name=other,team=sales"),
+    ];
+    if !is_in_process_with("spans_go_compressed", &of_process) {
+        return;
+    }
     let (ca, directory) = (Ca::new("collectors"), tempfile::tempdir().expect("a directory"));
     let (server, client) = (ca.issue("server", &["127.0.0.1"]), ca.issue("client", &["client"]));
     let file = |name: &str, text: &str| {
@@ -131,15 +159,12 @@ fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
             ("OTEL_EXPORTER_OTLP_CERTIFICATE", &*file("ca", &ca.pem())),
             ("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", &file("certificate", &client.certificate)),
             ("OTEL_EXPORTER_OTLP_TRACES_CLIENT_KEY", &file("key", &client.key)),
-            ("OTEL_EXPORTER_OTLP_COMPRESSION", "GZIP"),
-            ("OTEL_EXPORTER_OTLP_HEADERS", "invalid, Authorization=Bearer%2012%2534"),
-            ("OTEL_RESOURCE_ATTRIBUTES", "service.name=other,team=a%2Cb"),
             ("OTEL_SERVICE_NAME", "shop"),
         ];
         let (tracer, node) = exporting(&collector, protocol, &variables);
         call(&node, "place", Some(CALLER), || ());
-        let (head, spans) = collector.next();
         tracer.shut_down(WAIT);
+        let (head, spans) = collector.next();
         assert_eq!(head.headers["authorization"], "Bearer 12%34");
         let encoding = if protocol == "grpc" { "grpc-encoding" } else { "content-encoding" };
         assert_eq!(head.headers[encoding], "gzip");
@@ -151,7 +176,7 @@ fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
         });
         let texts = BTreeMap::from_iter(texts);
         let named = ["service.name", "team", "telemetry.sdk.language"].map(|key| &texts[key]);
-        assert_eq!(named, ["shop", "a,b", "rust"]);
+        assert_eq!(named, ["shop", "sales", "rust"]);
         assert!(texts["service.instance.id"].parse::<uuid::Uuid>().is_ok());
     }
 }
@@ -187,7 +212,7 @@ impl Kept {
         let (kept, variables) =
             (Self::default(), Environment::from_iter(variables.iter().copied()));
         let processor = BatchSpanProcessor::builder(kept.clone()).build();
-        let (tracer, shared) = Tracer::start_into(&variables, processor).expect("a thread");
+        let (tracer, shared) = Tracer::start_into(&variables, processor);
         (kept, tracer, shared)
     }
 
@@ -235,7 +260,7 @@ fn the_spans_of_a_sampled_handler_have_their_parents_errors_and_limits() {
 
 #[test]
 fn the_sdk_of_the_program_gets_one_tree_of_its_own_spans_and_those_of_calls() {
-    let (kept, tracer, processor) = Kept::behind_tracer(&[("OTEL_BSP_SCHEDULE_DELAY", "3600000")]);
+    let (kept, tracer, processor) = Kept::behind_tracer(&[]);
     let provider = SdkTracerProvider::builder().with_span_processor(processor).build();
     let own = tracing_opentelemetry::layer().with_tracer(provider.tracer("shop"));
     let _default = tracing_subscriber::registry().with(tracer.around(own)).set_default();

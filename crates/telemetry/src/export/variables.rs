@@ -5,7 +5,6 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use catga_host::Environment;
-use percent_encoding::percent_decode_str;
 
 pub(super) struct Variables<'a> {
     pub(super) environment: &'a Environment,
@@ -37,10 +36,10 @@ impl<'a> Variables<'a> {
 
     /// A text that no error contains.
     pub(super) fn secret(&self, name: &'static str) -> Result<Option<String>, String> {
-        match self.environment.is_set(name) {
-            true => self.environment.secret(name).map_err(|error| error.to_string()),
-            false => Ok(None),
+        if !self.environment.is_set(name) {
+            return Ok(None);
         }
+        self.environment.secret(name).map_err(|error| error.to_string())
     }
 
     /// One of `words`.
@@ -63,7 +62,7 @@ impl<'a> Variables<'a> {
 
     pub(super) fn number(&mut self, name: &'static str, least: u32) -> Option<u32> {
         let text = self.text(name)?;
-        let number = text.parse::<u64>().ok().map(|it| it.try_into().unwrap_or(u32::MAX));
+        let number = text.parse::<u64>().ok().map(|number| number.try_into().unwrap_or(u32::MAX));
         let number = number.filter(|number| *number >= least);
         if number.is_none() {
             self.ignore(name, format_args!("`{text}` is not a whole number from {least} on"));
@@ -71,21 +70,9 @@ impl<'a> Variables<'a> {
         number
     }
 
-    /// A timeout in milliseconds, where 0 is no limit.
+    /// A timeout in milliseconds, where 0 is the longest one.
     pub(super) fn timeout(&mut self, name: &'static str) -> Option<Duration> {
-        self.number(name, 0).map(|ms| match ms {
-            0 => Duration::MAX,
-            ms => Duration::from_millis(ms.into()),
-        })
+        let ms = self.number(name, 0)?;
+        Some(Duration::from_millis(if ms == 0 { u32::MAX } else { ms }.into()))
     }
-}
-
-/// The entries of `key=value,key=value`, percent-decoded; none for an invalid one.
-pub(super) fn pairs(text: &str) -> impl Iterator<Item = Option<(String, String)>> {
-    let decoded =
-        |text: &str| Some(percent_decode_str(text.trim()).decode_utf8().ok()?.into_owned());
-    text.split(',').filter(|entry| !entry.trim().is_empty()).map(move |entry| {
-        let (key, value) = entry.split_once('=').filter(|(key, _)| !key.trim().is_empty())?;
-        decoded(key).zip(decoded(value))
-    })
 }

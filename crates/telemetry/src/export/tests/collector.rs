@@ -14,7 +14,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use opentelemetry_proto::tonic::collector::trace::v1::{
-    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;
 use prost::Message;
@@ -26,8 +26,7 @@ use tokio_rustls::TlsAcceptor;
 
 #[derive(Clone, Copy)]
 pub(super) enum Answer {
-    /// Takes all but so many spans.
-    Rejects(i64),
+    Takes,
     /// A status of HTTP, and one of gRPC.
     Refuses(u16, u16),
     /// Closes the connection, as a process that is killed.
@@ -90,17 +89,15 @@ async fn serve(connection: Connection, script: Arc<Script>) {
                 decode(&head, &body.collect().await?.to_bytes()[5 * usize::from(is_grpc)..]);
             let answer = script.answers.lock().expect("not poisoned").next();
             let _ = script.requests.send((head, spans));
-            let (rejected_spans, status, code) = match answer.unwrap_or(Answer::Rejects(0)) {
-                Answer::Rejects(spans) => (spans, 200, 0),
-                Answer::Refuses(status, code) => (0, if is_grpc { 200 } else { status }, code),
+            let (status, code) = match answer.unwrap_or(Answer::Takes) {
+                Answer::Takes => (200, 0),
+                Answer::Refuses(status, code) => (if is_grpc { 200 } else { status }, code),
                 silent => {
                     matches!(silent, Answer::Breaks).then(|| broken.notify_one());
                     std::future::pending().await
                 }
             };
-            let partial = ExportTracePartialSuccess { rejected_spans, ..Default::default() };
-            let mut body =
-                ExportTraceServiceResponse { partial_success: Some(partial) }.encode_to_vec();
+            let mut body = ExportTraceServiceResponse::default().encode_to_vec();
             let mut trailers = None;
             if is_grpc {
                 body.splice(..0, [0, 0, 0, 0, body.len() as u8]);

@@ -3,7 +3,6 @@ use std::sync::Arc;
 
 use catga::telemetry::Telemetry;
 use catga::{Catga, Node};
-use catga_tests::wait_until;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
@@ -13,7 +12,6 @@ use super::collector::Collector;
 use super::shop::{Log, Place, subscriber, value, with_shop};
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
-const AT_ONCE: (&str, &str) = ("OTEL_BSP_SCHEDULE_DELAY", "1");
 
 async fn start(variables: &[(&str, &str)]) -> (Node, Telemetry, Log) {
     let (dispatch, telemetry, log) = subscriber(variables);
@@ -30,7 +28,7 @@ fn lost(node: &Node) -> f64 {
 }
 
 #[tokio::test]
-async fn spans_go_by_https_with_their_headers_only_to_a_trusted_collector() {
+async fn spans_go_by_https_only_to_a_trusted_collector() {
     let certify = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
     let (own, other) = (certify(), certify());
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
@@ -47,8 +45,6 @@ async fn spans_go_by_https_with_their_headers_only_to_a_trusted_collector() {
         let (node, telemetry, _) = start(&[
             (ENDPOINT, &collector.endpoint),
             ("OTEL_EXPORTER_OTLP_CERTIFICATE", file.path().to_str().expect("Unicode")),
-            ("OTEL_EXPORTER_OTLP_HEADERS", "Authorization=Bearer%201234, team=shop"),
-            ("OTEL_RESOURCE_ATTRIBUTES", "service.name=other,service.version=1.2"),
             ("OTEL_SERVICE_NAME", "shop"),
         ])
         .await;
@@ -57,29 +53,20 @@ async fn spans_go_by_https_with_their_headers_only_to_a_trusted_collector() {
         assert_eq!((collector.heads().len(), lost(&node) == 0.0), (requests, requests == 1));
     }
     let (head, span) = (&collector.heads()[0], &collector.spans()[0]);
-    for line in ["post /v1/traces ", "type: application/x-protobuf", "authorization: bearer 1234"] {
+    for line in ["post /v1/traces ", "type: application/x-protobuf"] {
         assert!(head.contains(line), "{head}");
     }
-    assert_eq!(
-        [&span.attributes["service.name"], &span.attributes["service.version"]],
-        ["shop", "1.2"]
-    );
+    assert_eq!(span.attributes["service.name"], "shop");
 }
 
 #[tokio::test]
-async fn a_batch_is_sent_again_only_if_the_collector_may_take_it_later() {
-    let collector = Collector::start_with(None, vec![400, 503]);
-    let (node, _telemetry, _) = start(&[(ENDPOINT, &collector.endpoint), AT_ONCE]).await;
+async fn a_refused_batch_is_counted_and_reported() {
+    let collector = Collector::start_with(None, vec![400]);
+    let (node, telemetry, _) = start(&[(ENDPOINT, &collector.endpoint)]).await;
     send(&node).await;
-    wait_until("the first batch is dropped", || lost(&node) > 0.0).await;
-    assert_eq!(collector.heads().len(), 1);
-    let is_reported = || node.health().findings.iter().any(|it| it.code == "spans-dropped");
-    assert!(is_reported());
-    let dropped = lost(&node);
-    send(&node).await;
-    wait_until("the second one arrives", || !collector.spans().is_empty()).await;
-    assert_eq!((collector.heads().len(), lost(&node)), (3, dropped));
-    wait_until("the finding ends", || !is_reported()).await;
+    drop(telemetry);
+    assert!(lost(&node) > 0.0);
+    assert!(node.health().findings.iter().any(|finding| finding.code == "spans-dropped"));
 }
 
 #[tokio::test]
@@ -90,7 +77,6 @@ async fn a_collector_that_never_answers_delays_no_command() {
         (ENDPOINT, &*endpoint),
         ("OTEL_EXPORTER_OTLP_TIMEOUT", "3600000"),
         ("OTEL_BSP_MAX_QUEUE_SIZE", "10"),
-        AT_ONCE,
     ];
     let (node, _telemetry, _) = start(&variables).await;
     for _ in 0..50 {
