@@ -1,17 +1,20 @@
 //! The formats of payloads. A value goes in and bytes come out, or the reverse.
 
-mod deserializer;
-#[cfg(test)]
-mod fuzz;
-mod reader;
-
 use std::io::{Read, Write};
 
 use catga_core::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use rmp_serde::decode::{Error, ReadRefReader};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
 
-use self::reader::{DEPTH_MAX, Reader};
+/// The maximum nesting of structs, lists and maps. Decoding is recursive, and payloads may be malicious.
+const DEPTH_MAX: usize = 128;
+
+/// The maximum nesting if the variants of enums count too. Stored payloads may have a variant around each of their
+/// [`DEPTH_MAX`] levels, and 1,024 newtype variants.
+const DEPTH_WITH_VARIANTS_MAX: usize = 2 * DEPTH_MAX + 1024;
+
+type Decoder<'a> = rmp_serde::Deserializer<ReadRefReader<'a, [u8]>>;
 
 /// MessagePack with field names, the default format: compact, self-describing and extensible.
 ///
@@ -32,12 +35,12 @@ impl Format for MessagePack {
         if is_json(bytes) {
             return serde_json::from_slice(bytes).map_err(DecodeError::new);
         }
-        let mut reader = Reader::new(bytes);
-        match T::deserialize(&mut reader) {
-            Ok(value) if reader.rest.is_empty() => Ok(value),
-            Ok(_) => Err(DecodeError::new("unexpected bytes after the value")),
-            Err(error) => Err(DecodeError::new(error)),
-        }
+        check_nesting(bytes)?;
+        let mut decoder = Decoder::from_read_ref(bytes);
+        decoder.set_max_depth(DEPTH_MAX);
+        let value = T::deserialize(&mut decoder).map_err(DecodeError::new)?;
+        check_end(&mut decoder)?;
+        Ok(value)
     }
 
     #[inline]
@@ -69,6 +72,28 @@ impl StreamFormat for MessagePack {
     }
 }
 
+/// Rejects a payload that could overflow the stack through a type such as `Not(Box<Self>)`.
+///
+/// `set_max_depth` does not count a variant (rmp-serde, `deserialize_enum`). Without a type, a variant is a map, and
+/// counts.
+fn check_nesting(bytes: &[u8]) -> Result<(), DecodeError> {
+    // Each level takes at least one byte.
+    if bytes.len() < DEPTH_WITH_VARIANTS_MAX {
+        return Ok(());
+    }
+    let mut decoder = Decoder::from_read_ref(bytes);
+    decoder.set_max_depth(DEPTH_WITH_VARIANTS_MAX);
+    IgnoredAny::deserialize(&mut decoder).map(drop).map_err(DecodeError::new)
+}
+
+/// Rejects bytes after the value. The decoder does not show its position, but only at the end does it lack a marker.
+fn check_end(decoder: &mut Decoder<'_>) -> Result<(), DecodeError> {
+    match bool::deserialize(decoder) {
+        Err(Error::InvalidMarkerRead(_)) => Ok(()),
+        _ => Err(DecodeError::new("unexpected bytes after the value")),
+    }
+}
+
 /// Returns true for a JSON object, array or string. In MessagePack, each of these first bytes is a complete
 /// value, a small integer.
 #[inline]
@@ -97,9 +122,6 @@ impl Format for Json {
 
 #[cfg(test)]
 mod tests {
-    use serde::Deserialize;
-    use serde::de::IgnoredAny;
-
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -193,10 +215,19 @@ mod tests {
     }
 
     #[test]
-    fn recursion_that_reads_no_byte_is_limited() {
+    fn the_deepest_payload_that_may_be_stored_is_read() {
         #[derive(Serialize, Deserialize)]
-        struct Chain(Option<Box<Self>>);
-        assert!(MessagePack::decode::<Chain>(&[7]).is_err());
+        enum Filter {
+            All,
+            Not(Box<Self>),
+            Named { inner: Box<Self> },
+        }
+        let nested = |structs| {
+            let named = b"\x81\xa5Named\x81\xa5inner".repeat(structs);
+            [named, b"\x81\xa3Not".repeat(1024), b"\x81\xa3All\xc0".to_vec()].concat()
+        };
+        assert!(MessagePack::decode::<Filter>(&nested(127)).is_ok());
+        assert!(MessagePack::decode::<Filter>(&nested(128)).is_err());
     }
 
     #[test]
@@ -204,6 +235,9 @@ mod tests {
         // A million nested arrays.
         let deep = vec![0x91; 1 << 20];
         assert!(MessagePack::decode::<IgnoredAny>(&deep).is_err());
+        let nested = |levels| [vec![0x91; levels], vec![0]].concat();
+        assert!(MessagePack::decode::<IgnoredAny>(&nested(127)).is_ok());
+        assert!(MessagePack::decode::<IgnoredAny>(&nested(128)).is_err());
         // An array header that claims 2^32 - 1 elements.
         let long = [0xdd, 0xff, 0xff, 0xff, 0xff];
         assert!(MessagePack::decode::<Vec<u64>>(&long).is_err());
