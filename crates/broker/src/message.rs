@@ -60,7 +60,7 @@ impl BrokerMessage {
     /// # Errors
     /// When the body does not decode as `T`.
     pub fn json<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
-        serde_json::from_slice(self.body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&self.body))
+        serde_json::from_slice(catga_host::without_mark(&self.body))
     }
 
     /// Sets the body to `value` as JSON.

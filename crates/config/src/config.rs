@@ -2,11 +2,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_host::Environment;
+use catga_host::{Environment, trimmed};
 use serde::de::DeserializeOwned;
 
 use crate::entry::{SettingKey, SourceEntry};
-use crate::kind::trimmed;
 use crate::reader::SettingReader;
 use crate::{ConfigError, ListedSetting, Loader, Origin, SETTINGS, Settings, section};
 

@@ -2,8 +2,9 @@
 
 use std::fmt;
 
+use catga_host::trimmed;
+
 use crate::Origin;
-use crate::kind::trimmed;
 
 /// The path of a setting. Names are compared ignoring case, `_` and `-`, so `Nats__TlsCa` equals `nats.tls_ca`.
 #[derive(Clone, Debug, Default)]

@@ -4,25 +4,24 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use catga_host::{decode_text, trimmed};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::Origin;
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::kind::trimmed;
 
 /// The maximum size of a file.
 const BYTES_MAX: usize = 64 << 10;
 
-/// Reads a text without its byte-order mark.
+/// Reads a text file.
 pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > BYTES_MAX {
         return Err(io::Error::other(format!("it has more than {BYTES_MAX} bytes")));
     }
-    let text = String::from_utf8(bytes).map_err(|_| io::Error::other("it is not in UTF-8"))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    Ok(decode_text(&bytes)?)
 }
 
 /// What a TOML file contains.

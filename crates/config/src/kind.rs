@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use catga_host::{Environment, VariableError};
+use catga_host::{Environment, VariableError, trimmed};
 
 use crate::Setting;
 
@@ -324,9 +324,4 @@ pub fn parse_bytes(text: &str) -> Option<usize> {
         _ => return None,
     };
     number.parse::<usize>().ok()?.checked_mul(factor)
-}
-
-/// `text` without blanks, line ends and byte-order marks around it.
-pub(crate) fn trimmed(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }

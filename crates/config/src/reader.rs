@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use catga_host::trimmed;
+
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::kind::{BYTES, Declaration, TIME, ValueKind, parse_duration, trimmed};
+use crate::kind::{BYTES, Declaration, TIME, ValueKind, parse_duration};
 use crate::listed_setting::HIDDEN;
 use crate::section::UntypedValues;
 use crate::{ListedSetting, Origin, file};

@@ -1,4 +1,8 @@
 //! Deserializes a section of the program. The target type decides how text is parsed, such as into a number or a list.
+//!
+//! The deserializers of the crates `config` and `toml` cannot follow the rules of settings. Both ignore
+//! `Shop__MaxItems` for a field `max_items`, and `token_file` for `token`. Both reject `48h` for a `Duration` and `a,b`
+//! for a list, stop at the first error, and quote the value in it, even a secret.
 
 mod access;
 mod deserializer;
@@ -7,12 +11,12 @@ mod untyped;
 
 use std::fmt;
 
+use catga_host::trimmed;
 use serde::de::{self, DeserializeOwned, Expected, Unexpected};
 
 pub(crate) use self::untyped::UntypedValues;
 use self::untyped::ValueType;
 use crate::entry::{SettingKey, SourceEntry, Value};
-use crate::kind::trimmed;
 use crate::reader::{FoundValue, LookupRules, SettingReader};
 
 /// The maximum number of untyped values in a section that are checked for an effect. Each check reads the section.

@@ -86,6 +86,29 @@ fn a_file_is_read_with_a_byte_order_mark_and_must_exist_if_it_is_named() {
 }
 
 #[test]
+fn files_in_utf16_are_read_only_with_a_byte_order_mark() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let save = |name: &str, text: &str| {
+        let path = dir.path().join(name);
+        let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&path, bytes).expect("written");
+        path
+    };
+    let secret = save("secret", "\u{feff}hunter2\r\n");
+    let text = format!("\u{feff}[cluster]\r\nsecret_file = '{}'\r\n", secret.display());
+    let loader = Config::loader().variables([("CATGA_CONFIG", save("shop.toml", &text))]);
+    let config = loader.load().expect("valid");
+    assert_eq!(config.variables().shared_secret("CLUSTER_SECRET"), Ok(Some("hunter2".to_owned())));
+
+    save("secret", "hunter2");
+    let fault = faults(&loader).concat();
+    assert!(
+        fault.contains("the file of `cluster.secret_file`: it is not text in UTF-8"),
+        "{fault}"
+    );
+}
+
+#[test]
 fn a_secret_comes_from_a_file_and_is_never_shown() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("secret").display().to_string();

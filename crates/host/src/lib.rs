@@ -55,7 +55,9 @@ pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};
 pub use stop_signals::StopSignals;
 pub use task::{AbortOnDrop, Task, TaskEnd, TaskHandle};
-pub use text::{NotUtf8, read_text, saved_text, without_mark};
+pub use text::{
+    UnknownEncoding, decode_text, read_text, read_verbatim_text, saved_text, trimmed, without_mark,
+};
 pub use timeout::{Elapsed, Timeout, timeout};
 pub use tokio_host::TokioHost;
 pub use variable_name::{folded_name, visible_name};

@@ -17,23 +17,22 @@ use x509_parser::asn1_rs::{FromDer, Sequence};
 use x509_parser::nom::combinator::{complete, consumed};
 use x509_parser::nom::multi::many0;
 
-use crate::text::{NotUtf8, read_bytes};
+use crate::text::{UnknownEncoding, decode_lossy, read_bytes, trim_lines};
 
 /// Reads the file at `path` as [`decode`] does. Blocks.
 ///
 /// # Errors
-/// When the file cannot be read, is larger than 1 MiB, or is encoded as UTF-16 or UTF-32.
+/// When the file cannot be read, is larger than 1 MiB, or [`decode`] fails.
 pub fn read(path: &Path) -> Result<String, String> {
     let from = path.display();
     decode(&read_bytes(path).map_err(|error| format!("{from} cannot be read: {error}"))?, from)
 }
 
-/// Returns `pem` without the marks and blanks around its lines: PEM parsers skip a block whose first line does not
-/// start with `-----BEGIN`. DER is converted to PEM. `from` describes the source in errors.
+/// Returns `pem` as the plain text that rustls-pki-types reads. That crate silently skips a block unless a line starts
+/// with its `-----BEGIN`. DER is converted to PEM. `from` describes the source in errors.
 ///
 /// # Errors
-/// When it is encoded as UTF-16 or UTF-32, or is an archive such as PKCS #12. Text between the blocks may have any other
-/// encoding.
+/// When its encoding is unknown, or it is an archive such as PKCS #12.
 pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
     // The tag of a sequence.
     if pem.starts_with(&[0x30])
@@ -41,13 +40,14 @@ pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
     {
         return all.iter().map(der_block).collect::<Option<_>>().ok_or_else(|| archive(&from));
     }
-    if let Some(encoding) = NotUtf8::of(pem) {
-        return Err(format!("{from} cannot be read: {encoding}"));
+    let (text, is_exact) = decode_lossy(pem);
+    // Comments between the blocks may have any encoding.
+    if !is_exact && !text.contains("-----BEGIN ") {
+        return Err(format!("{from} cannot be read: {UnknownEncoding}"));
     }
     // Concatenated files have a byte-order mark each, and may lack their last line end.
-    let text = String::from_utf8_lossy(pem).replace("----------BEGIN ", "-----\n-----BEGIN ");
-    let lines = text.split(['\r', '\n', '\u{feff}']).map(str::trim);
-    Ok(lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n"))
+    let text = text.replace('\u{feff}', "\n").replace("----------BEGIN ", "-----\n-----BEGIN ");
+    Ok(trim_lines(&text))
 }
 
 /// Parses all certificates in `pem`. `from` describes the source in errors.
@@ -164,11 +164,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_certificate_in_utf16_is_read() {
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAQID\r\n-----END CERTIFICATE-----\r\n";
+        let saved: Vec<u8> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(certificates_in(&saved, "ca.pem"), Ok(vec![vec![1, 2, 3].into()]));
+    }
+
+    #[test]
     fn errors_name_the_source_and_the_cause() {
         let begin = "-----BEGIN CERTIFICATE-----";
         for (pem, cause) in [
             (String::new(), "holds no certificate in PEM format"),
-            ("-\0-\0".to_owned(), "cannot be read: it is encoded as UTF-16, and must be UTF-8"),
+            ("-\0-\0".to_owned(), &*format!("cannot be read: {UnknownEncoding}")),
             (format!("{begin}\nAQID"), "is damaged: a PEM block has no END line"),
             (format!("{begin} AQID"), "is damaged: a PEM block has an invalid BEGIN line"),
             (

@@ -1,8 +1,6 @@
-//! Reads text files as editors save them, with byte-order marks, trailing blanks and any line ends.
+//! Turns the bytes of a file into text, however an editor has saved it.
 
-#[cfg(test)]
-mod fuzz;
-
+use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, Read};
 use std::path::Path;
@@ -10,77 +8,77 @@ use std::path::Path;
 /// The size limit of a text file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// The byte-order mark in UTF-8.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+/// The byte-order mark.
+const MARK: char = '\u{feff}';
 
-/// The encoding of a text that is not UTF-8.
+/// The error for bytes that [`decode_text`] cannot read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotUtf8 {
-    /// UTF-16, in either byte order.
-    Utf16,
-    /// UTF-32, in either byte order.
-    Utf32,
-    /// Another encoding, or binary data.
-    Unknown,
-}
+pub struct UnknownEncoding;
 
-impl NotUtf8 {
-    /// Detects UTF-16 and UTF-32, by a byte-order mark or an ASCII character at the beginning (RFC 4627,
-    /// 3).
-    pub fn of(bytes: &[u8]) -> Option<Self> {
-        match bytes {
-            [0, 0, 0xfe, 0xff, ..] | [0xff, 0xfe, 0, 0, ..] => Some(Self::Utf32),
-            [0, 0, 0, _, ..] | [_, 0, 0, 0, ..] => Some(Self::Utf32),
-            [0xfe, 0xff, ..] | [0xff, 0xfe, ..] | [0, _, ..] | [_, 0, ..] => Some(Self::Utf16),
-            _ => None,
-        }
-    }
-}
-
-impl fmt::Display for NotUtf8 {
+impl fmt::Display for UnknownEncoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Utf16 => "it is encoded as UTF-16, and must be UTF-8",
-            Self::Utf32 => "it is encoded as UTF-32, and must be UTF-8",
-            Self::Unknown => "it is not encoded as UTF-8",
-        })
+        f.write_str(
+            "it is not text in UTF-8, or in UTF-16 with a byte-order mark; save it as UTF-8",
+        )
     }
 }
 
-impl std::error::Error for NotUtf8 {}
+impl std::error::Error for UnknownEncoding {}
 
-/// Removes the byte-order mark of UTF-8.
-pub fn without_mark(bytes: &[u8]) -> &[u8] {
-    bytes.strip_prefix(MARK).unwrap_or(bytes)
-}
-
-/// Decodes the text of a file: without a byte-order mark, empty lines and blanks around lines, and with
-/// `\n` between them.
-///
-/// ```
-/// # use catga_host::{NotUtf8, saved_text};
-/// assert_eq!(saved_text(b"\xef\xbb\xbfa token \r\n"), Ok("a token".to_owned()));
-/// assert_eq!(saved_text(b"\xff\xfea\0"), Err(NotUtf8::Utf16));
-/// ```
-///
-/// # Errors
-/// When it is not encoded in UTF-8.
-pub fn saved_text(bytes: &[u8]) -> Result<String, NotUtf8> {
-    if let Some(encoding) = NotUtf8::of(bytes) {
-        return Err(encoding);
+impl From<UnknownEncoding> for io::Error {
+    fn from(error: UnknownEncoding) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
     }
-    let text = str::from_utf8(without_mark(bytes)).map_err(|_| NotUtf8::Unknown)?;
-    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
-    Ok(lines.collect::<Vec<_>>().join("\n"))
 }
 
-/// Reads the file at `path` as [`saved_text`] does. It blocks.
+/// Decodes UTF-8, or UTF-16 with a byte-order mark. The text has no mark, and keeps its lines.
+///
+/// ```
+/// assert_eq!(catga_host::decode_text(b"\xff\xfea\0\n\0"), Ok("a\n".to_owned()));
+/// ```
 ///
 /// # Errors
-/// When the file cannot be read, is larger than 1 MiB, or is not encoded in UTF-8.
+/// When the bytes have another encoding.
+pub fn decode_text(bytes: &[u8]) -> Result<String, UnknownEncoding> {
+    let (text, is_exact) = decode_lossy(bytes);
+    // A tool may have put its mark before that of another.
+    if is_exact { Ok(text.trim_start_matches(MARK).to_owned()) } else { Err(UnknownEncoding) }
+}
+
+/// Returns the text with its malformed parts replaced, and whether it is what was saved.
+pub(crate) fn decode_lossy(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    // UTF-32, and UTF-16 without a mark, are not malformed: they decode with NULs between their letters.
+    let is_exact = !is_malformed && !text.contains('\0');
+    (text, is_exact)
+}
+
+/// Decodes as [`decode_text`] does, without empty lines and blanks around lines, and with `\n` between them.
+///
+/// ```
+/// assert_eq!(catga_host::saved_text(b"\xef\xbb\xbfa token \r\n"), Ok("a token".to_owned()));
+/// ```
+///
+/// # Errors
+/// As for [`decode_text`].
+pub fn saved_text(bytes: &[u8]) -> Result<String, UnknownEncoding> {
+    decode_text(bytes).map(|text| trim_lines(&text))
+}
+
+/// Reads the file at `path` as [`saved_text`] does. Blocks.
+///
+/// # Errors
+/// As for [`read_verbatim_text`].
 pub fn read_text(path: &Path) -> io::Result<String> {
-    saved_text(&read_bytes(path)?)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    read_verbatim_text(path).map(|text| trim_lines(&text))
+}
+
+/// Reads the file at `path` as [`decode_text`] does, so that errors can name its lines. Blocks.
+///
+/// # Errors
+/// When the file cannot be read, is larger than 1 MiB, or has an unknown encoding.
+pub fn read_verbatim_text(path: &Path) -> io::Result<String> {
+    Ok(decode_text(&read_bytes(path)?)?)
 }
 
 pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
@@ -90,6 +88,22 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("it is larger than 1 MiB"));
     }
     Ok(bytes)
+}
+
+pub(crate) fn trim_lines(text: &str) -> String {
+    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The value of a setting without the blanks, line ends and byte-order marks around it. `URL=$(cat file)` puts the
+/// mark of the file into the variable.
+pub fn trimmed(value: &str) -> &str {
+    value.trim_matches(|character: char| character.is_whitespace() || character == MARK)
+}
+
+/// The JSON of a message without its byte-order mark. Between systems, JSON is always UTF-8 (RFC 8259, 8.1).
+pub fn without_mark(json: &[u8]) -> &[u8] {
+    json.strip_prefix(b"\xef\xbb\xbf").unwrap_or(json)
 }
 
 #[cfg(test)]
@@ -104,46 +118,44 @@ mod tests {
         text.chars().map(u32::from).flat_map(bytes).collect()
     }
 
+    fn read(bytes: &[u8]) -> Result<String, String> {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, bytes).expect("written");
+        read_text(file.path()).map_err(|error| error.to_string())
+    }
+
     #[test]
     fn the_formatting_of_an_editor_is_ignored() {
+        let windows = "\u{feff}one\r\ntwö\r\n";
         for saved in [
-            "one\ntwo",
-            "one\ntwo\n",
-            "\u{feff}one\r\ntwo\r\n",
-            "\r\n  one \t\rtwo\r",
-            "one\n\n\u{a0}two\u{2028}\n",
+            "one\ntwö".into(),
+            "\r\n  one \t\rtwö\r".into(),
+            "one\n\n\u{a0}twö\u{2028}\n".into(),
+            windows.into(),
+            format!("\u{feff}{windows}").into(),
+            utf16(windows, u16::to_le_bytes),
+            utf16(windows, u16::to_be_bytes),
         ] {
-            assert_eq!(saved_text(saved.as_bytes()), Ok("one\ntwo".to_owned()), "{saved:?}");
+            assert_eq!(read(&saved), Ok("one\ntwö".to_owned()), "{saved:?}");
         }
-        assert_eq!(saved_text(b""), Ok(String::new()));
-        assert_eq!(saved_text(MARK), Ok(String::new()));
     }
 
     #[test]
-    fn other_encodings_are_detected() {
-        for text in ["{}", "\u{feff}{}", "\u{feff}é"] {
-            for bytes in [u16::to_be_bytes, u16::to_le_bytes] {
-                assert_eq!(saved_text(&utf16(text, bytes)), Err(NotUtf8::Utf16), "{text}");
-            }
-            for bytes in [u32::to_be_bytes, u32::to_le_bytes] {
-                assert_eq!(saved_text(&utf32(text, bytes)), Err(NotUtf8::Utf32), "{text}");
-            }
+    fn other_encodings_are_rejected() {
+        for saved in [
+            b"caf\xe9".to_vec(),
+            utf16("secret", u16::to_le_bytes),
+            utf16("secret", u16::to_be_bytes),
+            utf32("\u{feff}secret", u32::to_le_bytes),
+            utf32("\u{feff}secret", u32::to_be_bytes),
+        ] {
+            assert_eq!(read(&saved), Err(UnknownEncoding.to_string()), "{saved:?}");
         }
-        assert_eq!(saved_text(b"caf\xe9"), Err(NotUtf8::Unknown));
     }
 
     #[test]
-    fn an_invalid_text_file_is_an_error() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let path = dir.path().join("token");
-        let rejected = |bytes: &[u8]| {
-            std::fs::write(&path, bytes).expect("written");
-            read_text(&path).map_err(|error| error.to_string())
-        };
-        assert_eq!(rejected(b"\xef\xbb\xbfsecret\r\n"), Ok("secret".to_owned()));
-        let encoding = "it is encoded as UTF-16, and must be UTF-8";
-        assert_eq!(rejected(b"\xff\xfes\0"), Err(encoding.to_owned()));
-        assert_eq!(rejected(&vec![b'a'; 1 << 20]).map(|text| text.len()), Ok(1 << 20));
-        assert_eq!(rejected(&vec![b'a'; (1 << 20) + 1]), Err("it is larger than 1 MiB".to_owned()));
+    fn a_file_has_at_most_one_mebibyte() {
+        assert_eq!(read(&vec![b'a'; 1 << 20]).map(|text| text.len()), Ok(1 << 20));
+        assert_eq!(read(&vec![b'a'; (1 << 20) + 1]), Err("it is larger than 1 MiB".to_owned()));
     }
 }

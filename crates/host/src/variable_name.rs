@@ -1,6 +1,7 @@
 //! Normalizes the names of environment variables, to detect misspelled names.
 
-/// `name` without the blanks, byte-order marks and other invisible characters around it.
+/// `name` without the blanks, byte-order marks and other invisible characters around it. A tool that loads a file
+/// of variables may leave the mark of the file in the first name, which no component would then find.
 ///
 /// ```
 /// assert_eq!(catga_host::visible_name("\u{feff}PORT "), "PORT");

@@ -191,8 +191,8 @@ impl Kafka {
 
 /// Errors never quote the text, which may contain a password.
 fn parse_brokers(text: &str) -> Result<Vec<String>, &'static str> {
-    let is_separator = |c: char| c.is_whitespace() || ",\"'\u{feff}".contains(c);
-    let brokers = text.split(is_separator).filter(|broker| !broker.is_empty());
+    let is_separator = |c: char| c.is_whitespace() || ",\"'".contains(c);
+    let brokers = catga_host::trimmed(text).split(is_separator).filter(|broker| !broker.is_empty());
     let brokers = brokers.map(|broker| {
         let (scheme, address) = broker.split_once("://").unwrap_or(("kafka", broker));
         if !["kafka", "plaintext", "tcp"].iter().any(|plain| scheme.eq_ignore_ascii_case(plain)) {

@@ -41,7 +41,7 @@ impl Location {
     /// # Errors
     /// When the URL is invalid, or has an option that could lose records. The error never quotes the password.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        let text = catga_host::trimmed(text);
         let location = parse_url(text).map(|url| Self { url });
         let checked = location.and_then(|location| location.check().map(|()| location));
         checked.map_err(|why| format!("the URL of MongoDB is invalid: {why}"))

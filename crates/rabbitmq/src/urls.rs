@@ -17,7 +17,7 @@ const MIXED: &str = "its URLs must all have the same scheme and the same virtual
 
 /// Returns one URL for each host. Errors never quote the text, which may contain a password.
 pub(crate) fn parse(text: &str) -> Result<Vec<AMQPUri>, &'static str> {
-    let text = text.trim_start_matches('\u{feff}').trim().trim_matches(['"', '\'']);
+    let text = catga_host::trimmed(text).trim_matches(['"', '\'']);
     let mut urls = Vec::new();
     for url in split(text) {
         let (scheme, rest) = url.split_once("://").unwrap_or(("amqp", url));

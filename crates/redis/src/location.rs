@@ -50,7 +50,7 @@ impl Location {
     /// # Errors
     /// When the address is invalid. The error never quotes the text, which may contain a password.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        let text = catga_host::trimmed(text);
         let options = match text.split_once("://").filter(|it| !it.0.contains([',', '='])) {
             Some((scheme, rest)) => url::read(scheme, rest),
             None => Options::from_list(text),

@@ -63,8 +63,7 @@ impl Secret {
 
 /// Returns `configured` without surrounding whitespace and quotes.
 fn trimmed(configured: &str) -> &str {
-    let is_blank = |c: char| c.is_whitespace() || c == '\u{feff}';
-    let trimmed = configured.trim_matches(is_blank);
+    let trimmed = catga_host::trimmed(configured);
     let in_quotes = |quote| trimmed.strip_prefix(quote)?.strip_suffix(quote);
     in_quotes('"').or_else(|| in_quotes('\'')).unwrap_or(trimmed)
 }

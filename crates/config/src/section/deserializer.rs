@@ -1,5 +1,6 @@
 use std::str::FromStr;
 
+use catga_host::trimmed;
 use serde::de::value::{
     MapAccessDeserializer, MapDeserializer, SeqDeserializer, StringDeserializer,
 };
@@ -9,7 +10,7 @@ use super::access::{Child, Children};
 use super::untyped::{UntypedText, ValueType};
 use super::{Error, SettingDeserializer};
 use crate::entry::{SourceEntry, Value, variant_name};
-use crate::kind::{SWITCH, TIME, parse_switch, trimmed};
+use crate::kind::{SWITCH, TIME, parse_switch};
 use crate::reader::FoundValue;
 use crate::{file, parse_duration, secret};
 

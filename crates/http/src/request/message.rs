@@ -10,7 +10,7 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
 use catga_core::{Decryption, FieldFaults};
-use catga_host::{NotUtf8, without_mark};
+use catga_host::without_mark;
 use serde::de::IgnoredAny;
 use serde_json::Error;
 
@@ -182,12 +182,11 @@ fn not_an_object(body: &[u8]) -> Invalid {
 }
 
 fn not_json(body: &[u8], error: &Error) -> Invalid {
-    let encoding = NotUtf8::of(body);
-    let encoding = encoding.or_else(|| str::from_utf8(body).err().map(|_| NotUtf8::Unknown));
-    Invalid::malformed(match encoding {
-        Some(encoding) => format!("the body is not JSON: {encoding}"),
-        None => format!("the body is not JSON: {error}"),
-    })
+    // UTF-16 without a mark is valid UTF-8, with NULs between its letters.
+    if str::from_utf8(body).is_err() || body.contains(&0) {
+        return Invalid::malformed("the body is not JSON: it is not text in UTF-8");
+    }
+    Invalid::malformed(format!("the body is not JSON: {error}"))
 }
 
 /// Reads once. Errors that do not prevent reading go to `found`.

@@ -52,17 +52,10 @@ async fn a_byte_order_mark_is_ignored_and_other_encodings_are_reported() {
     let utf16 =
         |bytes: fn(u16) -> [u8; 2]| ORDER.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
     let utf32 = ORDER.chars().flat_map(|char| u32::from(char).to_be_bytes()).collect();
-    for (name, body) in [
-        ("it is encoded as UTF-16, and must be UTF-8", utf16(u16::to_le_bytes)),
-        ("it is encoded as UTF-16, and must be UTF-8", utf16(u16::to_be_bytes)),
-        ("it is encoded as UTF-32, and must be UTF-8", utf32),
-        (
-            "it is not encoded as UTF-8",
-            ORDER.replace('C', "\u{e9}").chars().map(|c| c as u8).collect(),
-        ),
-    ] {
+    let latin1 = ORDER.replace('C', "\u{e9}").chars().map(|char| char as u8).collect();
+    for body in [utf16(u16::to_le_bytes), utf16(u16::to_be_bytes), utf32, latin1] {
         let (status, detail, _) = sent(&shop, &[], body).await;
-        assert_eq!((status, detail), (400, format!("the body is not JSON: {name}")));
+        assert_eq!((status, &*detail), (400, "the body is not JSON: it is not text in UTF-8"));
     }
 }
 

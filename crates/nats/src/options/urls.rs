@@ -80,8 +80,8 @@ pub(crate) fn monitors(text: &str) -> Result<Vec<Endpoint>, String> {
 }
 
 fn items(text: &str) -> impl Iterator<Item = &str> {
-    let is_separator = |c: char| c == ',' || c == '\u{feff}' || c.is_whitespace();
-    text.split(is_separator).filter(|item| !item.is_empty())
+    let is_separator = |c: char| c == ',' || c.is_whitespace();
+    catga_host::trimmed(text).split(is_separator).filter(|item| !item.is_empty())
 }
 
 /// Returns the endpoint and the credentials of `url`. The first of `schemes` is the default.

@@ -95,7 +95,7 @@ pub(crate) fn names_server(variables: &Environment) -> bool {
 impl Parameters {
     /// Reads `text`, then its service, and then `variables`. The first that has a keyword counts. Blocks.
     pub(super) fn read(text: &str, variables: &Environment) -> Result<Self, String> {
-        let text = text.trim_matches(|char: char| char.is_whitespace() || char == '\u{feff}');
+        let text = catga_host::trimmed(text);
         let is_name = text.chars().all(|char| char.is_alphanumeric() || "_-.".contains(char));
         let pairs = match syntax::parse(text) {
             Some(pairs) => pairs?,

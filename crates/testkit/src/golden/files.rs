@@ -37,11 +37,10 @@ fn read(path: PathBuf) -> Result<StoredEvents, String> {
     let unusable = |why: String| {
         format!("{} is no file of events: {why}. Restore it from your repository", path.display())
     };
-    let text = fs::read_to_string(&path).map_err(|error| unusable(error.to_string()))?;
-    // Some editors begin a file with a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
+    let bytes = fs::read(&path).map_err(|error| unusable(error.to_string()))?;
+    let text = catga_host::decode_text(&bytes).map_err(|error| unusable(error.to_string()))?;
     let file: EventFile<Json> =
-        serde_json::from_str(text).map_err(|error| unusable(error.to_string()))?;
+        serde_json::from_str(&text).map_err(|error| unusable(error.to_string()))?;
     let payloads = file.samples.iter().map(EventSample::payload).collect::<Option<Vec<_>>>();
     let payloads = payloads.filter(|payloads| !payloads.is_empty());
     let payloads = payloads.ok_or_else(|| {

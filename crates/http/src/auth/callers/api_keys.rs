@@ -84,7 +84,7 @@ impl ApiKeys {
     /// The key itself is not stored. This call blocks.
     ///
     /// # Errors
-    /// When the caller or the file is invalid, or the file cannot be written.
+    /// When the caller or the file is invalid, or the file is in UTF-16 or cannot be written.
     pub fn add(path: impl AsRef<Path>, caller: &Principal) -> Result<String, ApiKeysError> {
         let path = path.as_ref();
         let failed = |reason: &dyn ToString| ApiKeysError::new(path, reason.to_string());
@@ -95,6 +95,10 @@ impl ApiKeys {
         let mut file = open_to_append(path).map_err(|error| failed(&error))?;
         let entry = file::entry(caller, &Sha256::digest(&key).into());
         parse(path, &(read(path)? + &entry))?;
+        // The entry is in UTF-8, and would spoil a file in UTF-16.
+        if str::from_utf8(&fs::read(path).map_err(|error| failed(&error))?).is_err() {
+            return Err(failed(&"a key cannot be added to a file in UTF-16; save it as UTF-8"));
+        }
         // One write, so that neither a server nor another `add` sees a part of the entry.
         let written = file.write_all(entry.as_bytes()).and_then(|()| file.sync_all());
         written.map_err(|error| failed(&error))?;
@@ -116,7 +120,7 @@ fn open_to_append(path: &Path) -> io::Result<fs::File> {
 }
 
 fn read(path: &Path) -> Result<String, ApiKeysError> {
-    file::read(path).map_err(|error| {
+    catga_host::read_verbatim_text(path).map_err(|error| {
         let reason = match error.kind() {
             io::ErrorKind::NotFound => {
                 "the file does not exist; `catga keys create NAME` creates it".into()

@@ -119,8 +119,9 @@ impl Incident {
     // not compile the JSON deserializers. The functions below are `#[inline]` for the same reason.
     #[inline]
     pub fn decode(file: &[u8]) -> Result<Self, String> {
-        // An editor may have added a byte order mark.
-        let file = catga_host::without_mark(file);
+        let text = catga_host::decode_text(file)
+            .map_err(|error| format!("it is not an incident file: {error}"))?;
+        let file = text.as_bytes();
         let header: Header = serde_json::from_slice(file)
             .map_err(|error| format!("it is not an incident file: {error}"))?;
         if header.format != FORMAT {

@@ -78,7 +78,7 @@ async fn files_may_have_a_byte_order_mark_crlf_and_indentation() {
     load.expect("the same certificates and key");
     let utf16: String = ca.pem().chars().flat_map(|char| [char, '\0']).collect();
     let why = faults(&utf16, &certificate, &key).await;
-    assert!(why.contains("/tls/ca.pem cannot be read: it is encoded as UTF-16"), "{why}");
+    assert!(why.contains("/tls/ca.pem cannot be read: it is not text in UTF-8"), "{why}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,20 +1,13 @@
 //! The file of API keys: TOML with one `[[key]]` for each key.
 
 use std::collections::HashMap;
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::Path;
 
 use catga_core::Timestamp;
-use catga_host::{NotUtf8, without_mark};
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
 
 use super::KEY_START;
 use crate::Principal;
-
-/// Enough for some thousand keys.
-const FILE_BYTES_MAX: usize = 1 << 20;
 
 /// A longer word in an error may be a secret.
 const WORD_BYTES_MAX: usize = 24;
@@ -37,16 +30,6 @@ type Mistake = (usize, String);
 
 type Value<'t> = Spanned<DeValue<'t>>;
 
-/// Reads the file without dropping blank lines, so that errors have the right line numbers.
-pub(super) fn read(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    if let Some(encoding) = NotUtf8::of(&bytes) {
-        return Err(io::Error::other(encoding));
-    }
-    String::from_utf8(without_mark(&bytes).to_vec()).map_err(|_| io::Error::other(NotUtf8::Unknown))
-}
-
 /// # Errors
 /// When the text is invalid. The error never quotes a key that was pasted into the file.
 pub(super) fn parse(text: &str) -> Result<KeyTable, String> {
@@ -61,9 +44,6 @@ fn without_keys(error: &str) -> String {
 }
 
 fn parse_entries(text: &str) -> Result<KeyTable, String> {
-    if text.len() > FILE_BYTES_MAX {
-        return Err("the file must not be larger than 1 MiB".to_owned());
-    }
     let with_line = |(at, why): Mistake| {
         format!("line {}: {why}", text.bytes().take(at).filter(|byte| *byte == b'\n').count() + 1)
     };

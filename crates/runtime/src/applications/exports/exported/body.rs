@@ -61,8 +61,7 @@ pub(super) fn to_payload<M: Request>(
 
 /// The JSON in `body`, without a byte order mark. An empty body stands for a message without fields.
 fn json_text(body: &[u8]) -> &[u8] {
-    let without_mark = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    match without_mark.trim_ascii() {
+    match catga_host::without_mark(body).trim_ascii() {
         [] => b"{}",
         text => text,
     }
