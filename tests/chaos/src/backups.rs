@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use catga_check::{BACKUPS, Backup, Recorder};
 use catga_cli::client::{Answer, Call, Client, RequestError};
+use catga_crash_test::harness::{as_operator, describe};
 use fastrand::Rng;
 use hyper::StatusCode;
 use serde::Deserialize;
 
-use crate::cluster::{Cluster, OPERATOR_TOKEN};
+use crate::cluster::Cluster;
 
 /// Requests backups until the deadline, and records and returns them.
 ///
@@ -48,7 +49,8 @@ async fn back_up(cluster: &Cluster, node: usize, recorder: &Recorder) -> Backup 
     let from = recorder.now();
     let answer = request(cluster, node).await;
     let to = recorder.now();
-    let (number, said) = (backup_number(&answer), describe(&answer));
+    let number = backup_number(&answer);
+    let said = answer.as_ref().map_or_else(ToString::to_string, describe);
     if let (None, Ok(answer)) = (number, &answer)
         && !is_excused(answer)
     {
@@ -59,8 +61,7 @@ async fn back_up(cluster: &Cluster, node: usize, recorder: &Recorder) -> Backup 
 
 /// Requests a backup with the operators' token.
 pub(crate) async fn request(cluster: &Cluster, node: usize) -> Result<Answer, RequestError> {
-    let call = Call::post("/cluster/backup", &());
-    let call = call.header("authorization", format!("Bearer {OPERATOR_TOKEN}"));
+    let call = as_operator(Call::post("/cluster/backup", &()));
     Client::new(vec![cluster.addresses()[node]]).send(&call).await
 }
 
@@ -72,13 +73,6 @@ fn backup_number(answer: &Result<Answer, RequestError>) -> Option<u64> {
     }
     let answer = answer.as_ref().ok().filter(|answer| answer.status == StatusCode::CREATED)?;
     answer.json().map(|Made { number }| number)
-}
-
-fn describe(answer: &Result<Answer, RequestError>) -> String {
-    match answer {
-        Ok(answer) => format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body)),
-        Err(why) => why.to_string(),
-    }
 }
 
 /// Returns true if faults explain the error: the node has no quorum, has no space, is shutting down, or is still

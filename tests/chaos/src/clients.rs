@@ -3,68 +3,25 @@
 mod client;
 mod shared_orders;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::Result;
 use catga_check::Recorder;
+use catga_crash_test::harness::{Load, Worker};
 use fastrand::Rng;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use self::client::Client;
 use self::shared_orders::SharedOrders;
-use crate::cluster::Cluster;
-use crate::plan::Plan;
 
-pub(crate) struct Clients {
-    running: watch::Sender<bool>,
-    tasks: JoinSet<Result<()>>,
-}
-
-impl Clients {
-    pub(crate) fn start(
-        plan: &Plan,
-        cluster: &Cluster,
-        recorder: &Arc<Recorder>,
-        rng: &mut Rng,
-    ) -> Self {
-        let (running, receiver) = watch::channel(true);
-        let orders = Arc::new(SharedOrders::default());
-        let mut tasks = JoinSet::new();
-        for number in 0..plan.clients {
-            let client = Client::new(
-                number,
-                cluster.addresses(),
-                Arc::clone(&orders),
-                Arc::clone(recorder),
-                rng.fork(),
-            );
-            tasks.spawn(client.work(receiver.clone()));
-        }
-        Self { running, tasks }
-    }
-
-    /// Waits until a client fails.
-    ///
-    /// # Errors
-    /// The error of the client, which is a failure of the harness.
-    pub(crate) async fn wait_for_failure(&mut self) -> Result<()> {
-        match self.tasks.join_next().await {
-            Some(done) => done?,
-            None => Ok(()),
-        }
-    }
-
-    /// Stops all clients after their current requests.
-    ///
-    /// # Errors
-    /// If a client has failed.
-    pub(crate) async fn stop(mut self) -> Result<()> {
-        // Fails if all clients have ended.
-        let _ = self.running.send(false);
-        while let Some(done) = self.tasks.join_next().await {
-            done??;
-        }
-        Ok(())
-    }
+/// Starts `count` clients. The error of one is a failure of the harness.
+pub(crate) fn start(
+    nodes: &[SocketAddr],
+    count: usize,
+    recorder: &Arc<Recorder>,
+    rng: &mut Rng,
+) -> Load<()> {
+    let orders = Arc::new(SharedOrders::default());
+    Load::start(nodes, count, |Worker { number, gate, .. }| {
+        Client::new(number, nodes, Arc::clone(&orders), Arc::clone(recorder), rng.fork()).work(gate)
+    })
 }

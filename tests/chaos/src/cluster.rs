@@ -12,6 +12,7 @@ use crate::disk::Disk;
 use crate::interconnect::{Interconnect, PORT};
 use crate::name_servers::{NameServers, NameService, Zone};
 use crate::network::Network;
+use crate::nodes::Nodes;
 use crate::plan::Plan;
 use crate::proxies::Proxies;
 
@@ -39,8 +40,6 @@ pub(crate) struct Node {
     /// The command prefix that starts it without faults.
     launcher: Vec<OsString>,
 }
-
-pub(crate) const OPERATOR_TOKEN: &str = "the token of the operators of a chaos run";
 
 /// Number of backups that the nodes retain.
 pub(crate) const BACKUPS_KEPT: u64 = 8;
@@ -81,23 +80,21 @@ impl Cluster {
             }
             Err(why) => Interconnect::Proxies(Proxies::start(&addresses)?, why),
         };
-        let (disks, no_disks_reason) = disks(plan);
         let program = plan.former.as_ref().unwrap_or(&plan.program);
         let all = ServerOptions::cluster_of(plan.nodes, program, &plan.dir);
         let options = all.into_iter().enumerate().map(|(number, options)| {
-            let data = options.dir.join("data");
-            let options = options.dir(data).short_log();
             let options = options
-                .variable("ADMIN_TOKEN", OPERATOR_TOKEN)
+                .short_log()
                 .variable("BACKUP_DIR", backup_dir(&plan.dir).display().to_string())
                 .variable("BACKUP_KEEP", BACKUPS_KEPT.to_string());
             interconnect.configure(number, options)
         });
-        let mut servers = Servers::new(options.collect(), first);
-        servers.spawn()?;
-        servers.wait_until_ready().await.context("start the cluster")?;
-        let node = |(server, disk)| Mutex::new(Node::new(server, disk));
-        let nodes = servers.into_vec().into_iter().zip(disks).map(node).collect();
+        let started = Nodes::start(options.collect(), first, Disk::create).await;
+        let Nodes { processes, disks } = started.context("start the cluster")?;
+        let no_disks_reason = disks.as_ref().err().cloned();
+        let mut disks = disks.into_iter().flatten();
+        let node = |server| Mutex::new(Node::new(server, disks.next()));
+        let nodes = processes.into_vec().into_iter().map(node).collect();
         Ok(Self { nodes, addresses, interconnect, no_disks_reason, failures: Lock::default() })
     }
 
@@ -237,45 +234,17 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every node is ready. Returns an error message if that takes longer than
-    /// `timeout`.
-    ///
-    /// # Errors
-    /// If the operating system reports an error.
-    pub(crate) async fn wait_until_ready(
-        &self,
-        timeout: Duration,
-    ) -> Result<Result<Duration, String>> {
-        let since = Instant::now();
-        loop {
-            let mut late = Vec::new();
-            for address in &self.addresses {
-                let mut client = catga_cli::client::Client::new(vec![*address]);
-                let ready = client.send(&catga_cli::client::Call::get("/readyz")).await;
-                match ready {
-                    Ok(answer) if answer.status == 200 => {}
-                    Ok(answer) => late.push(format!("{address} answers {}", answer.status)),
-                    Err(why) => late.push(format!("{address}: {why}")),
-                }
-            }
-            if late.is_empty() {
-                return Ok(Ok(since.elapsed()));
-            }
-            if since.elapsed() > timeout {
-                return Ok(Err(late.join("; ")));
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Returns the servers, disks and network, once no more faults are injected.
-    pub(crate) fn into_parts(self) -> (Servers, Vec<Option<Disk>>, Interconnect) {
-        let nodes = self.nodes.into_iter().map(|node| {
+    /// Returns the network and the nodes, once no more faults are injected.
+    pub(crate) fn into_parts(self) -> (Interconnect, Nodes) {
+        let mut servers = Vec::new();
+        let mut disks = Vec::new();
+        for node in self.nodes {
             let Node { server, disk, .. } = node.into_inner();
-            (server, disk)
-        });
-        let (servers, disks) = nodes.unzip();
-        (Servers::from_vec(servers), disks, self.interconnect)
+            servers.push(server);
+            disks.extend(disk);
+        }
+        let disks = self.no_disks_reason.map_or(Ok(disks), Err);
+        (self.interconnect, Nodes { processes: Servers::from_vec(servers), disks })
     }
 }
 
@@ -337,20 +306,6 @@ fn name_servers(network: &Network, plan: &Plan) -> Result<NameServers, String> {
     let usual =
         if plan.seed.is_multiple_of(2) { NameService::FirstSilent } else { NameService::Right };
     NameServers::start(network.clients(), &zone, usual, &plan.dir)
-}
-
-/// Creates a disk for each node, or returns why that is impossible.
-fn disks(plan: &Plan) -> (Vec<Option<Disk>>, Option<String>) {
-    let names = (1..=plan.nodes).map(|number| plan.dir.join(format!("node{number}")));
-    let made: Result<Vec<_>, String> = names.map(|at: PathBuf| disk(&at)).collect();
-    match made {
-        Ok(disks) => (disks.into_iter().map(Some).collect(), None),
-        Err(why) => ((0..plan.nodes).map(|_| None).collect(), Some(why)),
-    }
-}
-
-fn disk(at: &Path) -> Result<Disk, String> {
-    Disk::create(at)
 }
 
 #[cfg(test)]

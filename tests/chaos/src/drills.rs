@@ -1,10 +1,9 @@
 //! Owns the drills of disasters. A [`Drill`] and the programs go in; a [`DrillReport`] comes out.
 //!
-//! Each drill has one file, which reads like the steps of the manual. [`clients`] place orders up to the disaster, an
+//! Each drill has one file, which reads like the steps of the manual. Clients place orders up to the disaster, an
 //! operator recovers by the [command line](tool), and an audit then compares each order and repeats its key.
 
 mod audit;
-mod clients;
 mod database;
 mod empty_start;
 mod production;
@@ -16,15 +15,17 @@ mod tool;
 use std::fmt;
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use catga_fleet::ServerError;
+use catga_crash_test::harness::{Patience, is_verdict};
 
 pub use self::report::DrillReport;
 
 /// How long the nodes may take for anything that must happen.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Patience = Patience::secs(60);
+
+/// With six, each of two or of three nodes has the same number of clients.
+const CLIENTS: usize = 6;
 
 /// The directory of a drill that has the data directories of its nodes.
 const DATA: &str = "data";
@@ -61,8 +62,8 @@ impl Drill {
             Self::EmptyStart => Box::pin(empty_start::run(program, dir)).await,
             Self::Rehearsal => Box::pin(rehearsal::run(program, dir)).await,
             Self::Database => {
-                let shop = program.with_file_name("own-database");
-                Box::pin(database::run(&shop, dir)).await
+                let example = program.with_file_name("own-database");
+                Box::pin(database::run(&example, dir)).await
             }
         };
         let report = match ended {
@@ -85,38 +86,5 @@ impl fmt::Display for Drill {
             Self::Rehearsal => "rehearsal",
             Self::Database => "database",
         })
-    }
-}
-
-/// The error of a step in which the product has not done what the manual says.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Deviation(String);
-
-/// Returns a [`Deviation`].
-fn deviation(what: impl Into<String>) -> anyhow::Error {
-    Deviation(what.into()).into()
-}
-
-/// Returns true if `error` is a fault of the product, and false if it is one of the harness.
-fn is_verdict(error: &anyhow::Error) -> bool {
-    match error.downcast_ref::<ServerError>() {
-        Some(ServerError::Io { .. }) => false,
-        Some(error) => !error.is_port_taken(),
-        None => error.is::<Deviation>(),
-    }
-}
-
-/// Waits until `find` returns something. It is a [`Deviation`] if that takes too long.
-async fn wait_until<T>(what: &str, mut find: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
-    let since = Instant::now();
-    loop {
-        if let Some(found) = find().await? {
-            return Ok(found);
-        }
-        if since.elapsed() > PATIENCE {
-            return Err(deviation(format!("waited {PATIENCE:?} in vain until {what}")));
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -5,12 +5,12 @@
 //! time, and an operator requests backups. Then all faults end, every node is read and shut down,
 //! backups are restored into new clusters, and the checkers of `catga-check` examine the histories.
 //!
-//! A [`Workload`] runs a shop with sagas, a table, forgetting and compaction instead, on any [`Backend`]:
+//! A [`Workload`] runs a service with sagas, a table, forgetting and compaction instead, on any [`Backend`]:
 //! under faults. As a [`Soak`], it places millions of lighter orders, and measures the [`Growth`] of each node.
 //!
 //! A [`Drill`] causes one disaster, recovers from it as the manual says, and compares each acknowledged order.
 //!
-//! A failure of the harness is an error, never a verdict.
+//! All of them use the [`harness`](catga_crash_test::harness) of the crash test. Its failure is an error, never a verdict.
 
 mod backups;
 mod clients;
@@ -27,6 +27,7 @@ mod mock_node;
 mod name_servers;
 mod nemesis;
 mod network;
+mod nodes;
 mod plan;
 mod proxies;
 mod recovery;
@@ -38,6 +39,8 @@ mod schedule;
 mod upgrade;
 mod workload;
 
+pub use catga_crash_test::harness::Violation;
+
 pub use self::counts::Counts;
 pub use self::counts_file::CountsFile;
 pub use self::drills::{Drill, DrillReport};
@@ -48,4 +51,4 @@ pub use self::workload::counts::WorkloadCounts;
 pub use self::workload::node::serve_node;
 pub use self::workload::soak::growth::Growth;
 pub use self::workload::soak::{Load, Soak};
-pub use self::workload::{Backend, Happened, Outcome, Trial, Violation, Workload};
+pub use self::workload::{Backend, Happened, Outcome, Trial, Workload};

@@ -23,7 +23,7 @@ const NO_VERDICT: u8 = 3;
 const LONG: Duration = Duration::from_secs(150);
 /// The options that would have no effect on a drill.
 const NOT_FOR_DRILLS: [&str; 12] = [
-    "shop",
+    "service",
     "minutes",
     "nodes",
     "seed",
@@ -39,7 +39,7 @@ const NOT_FOR_DRILLS: [&str; 12] = [
 
 /// Injects faults into an order cluster and checks the histories of its clients.
 ///
-/// `--workload` runs a shop with sagas, a table and compaction instead, on any backend.
+/// `--workload` runs a service with sagas, a table and compaction instead, on any backend.
 /// `--soak` places millions of orders or sagas without faults, and checks that the nodes' resources level off.
 /// Without either, `cargo xtask chaos --over nats` runs the distributed cluster.
 ///
@@ -53,7 +53,7 @@ const NOT_FOR_DRILLS: [&str; 12] = [
 #[derive(Debug, Parser)]
 #[command(allow_negative_numbers = true)]
 #[command(group(
-    ArgGroup::new("shop")
+    ArgGroup::new("service")
         .args(["workload", "soak"])
         .conflicts_with_all(["nodes", "program", "former", "proxies", "all"])
 ))]
@@ -93,7 +93,7 @@ struct Options {
     /// Add a false acknowledgement to the history: the run must fail
     #[arg(long, hide = true)]
     lie: bool,
-    /// Run the shop with sagas, a table, forgetting and compaction
+    /// Run a service with sagas, a table, forgetting and compaction
     #[arg(long)]
     workload: bool,
     /// Place orders without pauses or faults, and measure memory, threads, descriptors and files [default: orders]
@@ -107,10 +107,10 @@ struct Options {
     #[arg(num_args = 0..=1, default_missing_value = "50")]
     leak: Option<usize>,
     /// Where the journal of the workload is
-    #[arg(long, default_value = "raft", requires = "shop")]
+    #[arg(long, default_value = "raft", requires = "service")]
     over: Backend,
     /// Size of the workload's history segments; a soak has 8192
-    #[arg(long, value_name = "KIB", requires = "shop")]
+    #[arg(long, value_name = "KIB", requires = "service")]
     #[arg(default_value_t = 128, default_value_if("soak", IsPresent, "8192"))]
     #[arg(value_parser = value_parser!(u32).range(2..=65_536))]
     segment_kib: u32,
@@ -118,7 +118,7 @@ struct Options {
     #[arg(long, value_name = "NAME", conflicts_with_all = NOT_FOR_DRILLS)]
     drill: Option<Option<Drill>>,
     /// Be a node of the workload
-    #[arg(long, hide = true, requires = "shop")]
+    #[arg(long, hide = true, requires = "service")]
     node: bool,
     /// Exit when standard input closes
     #[arg(long, hide = true, requires = "node")]

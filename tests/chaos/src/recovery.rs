@@ -11,15 +11,16 @@ use anyhow::{Context, Result, bail};
 use catga_check::{Action, History, JOURNAL_PREFIX, Operation, Outcome, Recorder};
 use catga_cli::client::Client as Connection;
 use catga_crash_test::compare_nodes;
-use catga_fleet::Servers;
+use catga_crash_test::harness::{Patience, probe};
+use catga_fleet::{Server, Servers};
 
 use crate::cluster::Cluster;
-use crate::requests::{request_for, retry_until_answered, send_recorded};
+use crate::requests::{request_for, retry_until_answered};
 
 /// Time limit for the first acknowledged command after the last fault (I14).
 const RECOVERY_WAIT: Duration = Duration::from_secs(15);
 /// Time limit for every node to be ready (I14).
-const READY_WAIT: Duration = Duration::from_secs(60);
+const READY_WAIT: Patience = Patience::secs(60);
 /// Time limit for every ready node to acknowledge a command.
 const SERVE_WAIT: Duration = Duration::from_secs(15);
 /// Time limit for listing a customer's orders, including retries.
@@ -34,8 +35,16 @@ pub(crate) async fn wait_until_serving(
     recorder: &Recorder,
 ) -> Result<Result<Duration, String>> {
     let since = Instant::now();
-    if let Err(late) = cluster.wait_until_ready(READY_WAIT).await? {
-        return Ok(Err(format!("not ready after {READY_WAIT:?}: {late}")));
+    let late_node = async || {
+        for address in cluster.addresses() {
+            if let Err(why) = probe(*address, "/readyz", SERVE_WAIT).await {
+                return Ok(Some(format!("{address} is not ready: {why}")));
+            }
+        }
+        Ok(None)
+    };
+    if let Err(late) = READY_WAIT.wait_while(late_node).await {
+        return Ok(Err(late.to_string()));
     }
     let ready = Instant::now();
     for (number, address) in cluster.addresses().iter().enumerate() {
@@ -45,19 +54,11 @@ pub(crate) async fn wait_until_serving(
         let mut asked = operation(number, &order, action);
         asked.key = Some(format!("create-{order}"));
         let request = request_for(&order, &asked.action).keyed(format!("create-{order}"));
-        loop {
-            let (returned, _) =
-                send_recorded(recorder, &mut node, asked.clone(), &request, SERVE_WAIT).await?;
-            if returned.is_answered() {
-                break;
-            }
-            if ready.elapsed() > SERVE_WAIT {
-                return Ok(Err(format!(
-                    "{address} is ready, but acknowledges no command within {SERVE_WAIT:?}"
-                )));
-            }
-            asked.attempt += 1;
-            tokio::time::sleep(Duration::from_millis(50)).await;
+        let left = SERVE_WAIT.saturating_sub(ready.elapsed());
+        if !retry_until_answered(recorder, &mut node, asked, &request, left).await? {
+            let late =
+                format!("{address} is ready, but acknowledges nothing within {SERVE_WAIT:?}");
+            return Ok(Err(late));
         }
     }
     Ok(Ok(since.elapsed()))
@@ -151,6 +152,7 @@ pub(crate) async fn shut_down(
     }
     if let Err(why) = servers.stop().await {
         failures.push(format!("the nodes did not shut down: {why}"));
+        servers.all_mut().iter_mut().try_for_each(Server::kill)?;
     }
     for server in servers.all() {
         let (node, data) = (&server.options().node, &server.options().dir);

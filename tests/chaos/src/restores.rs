@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
-use catga_check::{Action, Backup, History, Operation, Recorder, Restored};
+use catga_check::{Backup, History, Operation, Recorder, Restored};
 use catga_cli::client::Client as Connection;
-use catga_fleet::{ServerError, ServerOptions, Servers, free_port};
+use catga_crash_test::harness::{Order, Patience, is_verdict, order_call};
+use catga_fleet::{ServerOptions, Servers, free_port};
 
 use crate::cluster::{BACKUPS_KEPT, backup_dir};
 use crate::command::call;
+use crate::nodes::start_one_by_one;
 use crate::plan::Plan;
 use crate::recovery::read_back;
 use crate::requests::{self, retry_until_answered};
@@ -19,7 +20,7 @@ use crate::requests::{self, retry_until_answered};
 /// Number of commands to retry: the last commands answered before a backup.
 const RETRIES: usize = 300;
 /// Time limit of a request, including retries.
-const REQUEST_WAIT: Duration = Duration::from_secs(30);
+const PATIENCE: Patience = Patience::secs(30).every_ms(20);
 
 /// Directory of the restored clusters.
 pub(crate) fn dir(run: &Path) -> PathBuf {
@@ -94,9 +95,8 @@ async fn restore_one(
     }
     let mut servers = Servers::new(options, free_port(nodes));
     match start_one_by_one(&mut servers).await {
-        Err(error @ ServerError::Io { .. }) => return Err(error.into()),
-        Err(error) if error.is_port_taken() => return Err(error.into()),
-        Err(why) => return Ok(Err(why.to_string())),
+        Err(why) if is_verdict(&why) => return Ok(Err(why.to_string())),
+        Err(error) => return Err(error),
         Ok(()) => {}
     }
     let addresses = servers.addresses();
@@ -109,15 +109,6 @@ async fn restore_one(
     let mut failures: Vec<_> = silent.into_iter().map(named).collect();
     failures.extend(servers.stop().await.err().map(|why| named(why.to_string())));
     Ok(Ok(failures))
-}
-
-/// Starts the first node, then the others, which copy its state.
-async fn start_one_by_one(servers: &mut Servers) -> Result<(), ServerError> {
-    for number in 0..servers.all().len() {
-        servers.server_mut(number).spawn()?;
-        servers.server_mut(number).wait_until_ready().await?;
-    }
-    Ok(())
 }
 
 /// Retries commands that were answered before the backup. Returns a failure for each unanswered retry.
@@ -140,8 +131,9 @@ async fn retry_commands(
         let node = u32::try_from(at).unwrap_or(u32::MAX);
         let again = Operation { client: u32::MAX, node, ..first.clone() };
         let request = requests::request_for(&first.order, &first.action).keyed(key);
-        if !retry_until_answered(recorder, &mut nodes[at], again, &request, REQUEST_WAIT).await? {
-            silent.push(format!("key {key} has no answer within {REQUEST_WAIT:?}"));
+        let limit = PATIENCE.limit();
+        if !retry_until_answered(recorder, &mut nodes[at], again, &request, limit).await? {
+            silent.push(format!("key {key} has no answer within {limit:?}"));
         }
     }
     Ok(silent)
@@ -154,18 +146,9 @@ async fn retry_commands(
 async fn create_orders(nodes: &[SocketAddr]) -> Vec<String> {
     let mut silent = Vec::new();
     for (number, address) in nodes.iter().enumerate() {
-        let action = Action::Create { customer: "restored".to_owned(), quantity: 1 };
-        let order = format!("restored-{number}");
-        let request = requests::request_for(&order, &action).keyed(format!("create-{order}"));
-        let mut node = Connection::new(vec![*address]);
-        let taken = tokio::time::timeout(REQUEST_WAIT, async {
-            while !node.send(&request).await.is_ok_and(|answer| answer.status == 201) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        });
-        if taken.await.is_err() {
-            silent.push(format!("{address} accepts no order within {REQUEST_WAIT:?}"));
-        }
+        let request = order_call(&format!("restored-{number}"), 1, "restored");
+        let placed = PATIENCE.read::<Order>(&mut Connection::new(vec![*address]), &request).await;
+        silent.extend(placed.err().map(|why| why.to_string()));
     }
     silent
 }

@@ -7,7 +7,7 @@ use catga_check::{HISTORY, History, Recorder, RunData};
 use fastrand::Rng;
 
 use crate::backups;
-use crate::clients::Clients;
+use crate::clients;
 use crate::cluster::{Cluster, backup_dir};
 use crate::counts::Counts;
 use crate::disk;
@@ -41,13 +41,12 @@ pub async fn run(plan: &Plan) -> Result<Report> {
     let terms = cluster.leader().await.map_or(0, |(_, term)| term);
     let machine = cluster.describe();
     let addresses = cluster.addresses().to_vec();
-    let (mut servers, disks, _wires) = cluster.into_parts();
+    let (_wires, mut nodes) = cluster.into_parts();
     let seen = History::read(&fs::read_to_string(&history)?)?;
     if served.is_some() {
         failures.extend(recovery::read_back(&addresses, &recorder, &seen).await?);
     }
-    failures.extend(recovery::shut_down(&mut servers, &plan.program, &plan.dir).await?);
-    drop(servers);
+    failures.extend(recovery::shut_down(&mut nodes.processes, &plan.program, &plan.dir).await?);
     let (restored, wrong) = restores::restore(plan, &fault_log.backups, &seen).await?;
     failures.extend(wrong);
     if plan.lie {
@@ -66,8 +65,8 @@ pub async fn run(plan: &Plan) -> Result<Report> {
     counts.longest_recovery_ms = in_ms(recovery.flatten().unwrap_or_default());
     let report = Report { verdicts, failures, counts, served, machine, fault_log };
     if report.is_success() {
-        // Keep the disks of failed runs only; the journals are stored separately.
-        disks.into_iter().flatten().for_each(disk::Disk::discard);
+        // Keep the data of failed runs only; the journals are stored separately.
+        nodes.discard();
         for dir in [backup_dir(&plan.dir), restores::dir(&plan.dir)] {
             // Missing if no backup was made.
             let _ = fs::remove_dir_all(dir);
@@ -84,7 +83,7 @@ async fn run_faults(
     recorder: &Arc<Recorder>,
     rng: &mut Rng,
 ) -> Result<(FaultLog, Result<Duration, String>)> {
-    let mut clients = Clients::start(plan, cluster, recorder, rng);
+    let mut clients = clients::start(cluster.addresses(), plan.clients, recorder, rng);
     let (lanes, until) = (LANES.map(|lane| (lane, rng.fork())), Instant::now() + plan.faults);
     let faults = async {
         let (fault_log, backups, leaders_of_other_build) = tokio::try_join!(
@@ -100,15 +99,12 @@ async fn run_faults(
             watched?;
             bail!("the supervisor of the nodes ended");
         }
-        broken = clients.wait_for_failure() => {
-            broken?;
-            bail!("a client ended");
-        }
+        broken = clients.failure() => return Err(broken),
     };
     cluster.heal().await?;
     // The clients continue during the recovery.
     let served = recovery::wait_until_serving(cluster, recorder).await?;
-    clients.stop().await?;
+    clients.finish().await?;
     Ok((struck, served))
 }
 

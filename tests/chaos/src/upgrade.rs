@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::as_operator;
 use fastrand::Rng;
 
-use crate::cluster::{Cluster, OPERATOR_TOKEN};
+use crate::cluster::Cluster;
 use crate::nemesis::stop;
 use crate::plan::Plan;
 
@@ -82,7 +83,6 @@ impl Moves {
 
 /// Asks the leader to transfer its leadership. Faults may prevent that, so the answer is ignored.
 async fn transfer(cluster: &Cluster, leader: usize, to: usize) {
-    let call = Call::post(format!("/cluster/members/node{}/lead", to + 1), &());
-    let call = call.header("authorization", format!("Bearer {OPERATOR_TOKEN}"));
+    let call = as_operator(Call::post(format!("/cluster/members/node{}/lead", to + 1), &()));
     let _ = Client::new(vec![cluster.addresses()[leader]]).timeout(TURN).send(&call).await;
 }

@@ -1,7 +1,7 @@
-//! Owns the runs of a shop that uses sagas, a table, forgetting and compaction, on any backend. A [`Workload`] goes in;
-//! an [`Outcome`] or a [`Violation`] comes out.
+//! Owns the runs of a service that uses sagas, a table, forgetting and compaction, on any backend. A [`Workload`] goes in;
+//! an [`Outcome`] or a [`Violation`](crate::Violation) comes out.
 //!
-//! Three processes run the [`shop`], with history segments so small that they are sealed and compacted within seconds.
+//! Three processes run the [`tills`], with history segments so small that they are sealed and compacted within seconds.
 //! [`customers`] place orders, while [`faults`] strike the nodes and their [`servers`]. A [`soak`] has no faults: it
 //! measures the same nodes under millions of orders of a lighter service.
 //! The number of an order decides its outcome, so the [`audit`] knows each total.
@@ -13,27 +13,35 @@ mod faults;
 mod full_disks;
 mod lost_tails;
 pub(crate) mod node;
-mod nodes;
 mod servers;
-mod shop;
 mod slow_disks;
 pub(crate) mod soak;
+mod tills;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-use catga_fleet::ServerError;
+use catga_crash_test::harness::{Patience, is_verdict, violation};
+use catga_fleet::{ServerOptions, free_port};
 
 use self::customers::Customers;
-use self::nodes::Nodes;
 use self::servers::Servers;
 use self::soak::Soak;
 use self::soak::growth::Growth;
-use crate::disk;
+use crate::disk::{self, Disk};
+use crate::nodes::Nodes;
+
+const NODES: usize = 3;
+
+/// Enough for the orders of an hour with faults.
+const DISK_BYTES: u64 = 1 << 30;
+
+/// How long the nodes may take for anything that must happen, from the end of a fault.
+const PATIENCE: Patience = Patience::secs(120);
 
 /// Where the nodes keep their journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -65,7 +73,7 @@ pub enum Trial {
     Soak(Soak),
 }
 
-/// Parameters of a run of the shop.
+/// Parameters of a run of the workload.
 #[derive(Clone, Debug)]
 pub struct Workload {
     /// The program of the nodes, which calls [`serve_node`](crate::serve_node) for the option `--node`.
@@ -104,16 +112,11 @@ pub struct Outcome {
     pub unforgotten: u32,
 }
 
-/// The error of a run in which the nodes did wrong. Any other error is a failure of the harness.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Violation(String);
-
 impl Workload {
     /// Runs the workload and checks the result. The logs stay in its directory, and the data does if the run fails.
     ///
     /// # Errors
-    /// A [`Violation`], or a failure of the harness.
+    /// A [`Violation`](crate::Violation), or a failure of the harness.
     ///
     /// # Cancel safety
     /// Dropping the future stops the run without a verdict.
@@ -121,18 +124,55 @@ impl Workload {
         fs::create_dir_all(&self.dir).with_context(|| format!("make {}", self.dir.display()))?;
         disk::claim(&self.dir).context("claim the directory")?;
         let mut servers = Servers::start(self.backend)?;
-        let mut nodes = Nodes::start(self, &servers).await?;
+        let mut nodes = self.start_nodes(&servers).await?;
         let checked = self.run_on(&mut nodes, &mut servers).await;
         // The exit of a node is the cause of any other error.
         let checked = nodes.processes.check_running().map_err(Into::into).and(checked);
-        let outcome = checked.map_err(|error| match error.downcast_ref() {
-            None | Some(ServerError::Io { .. }) => error,
-            Some(_) => Violation(format!("{error:#}")).into(),
-        })?;
+        let outcome = match checked {
+            Err(error) if is_verdict(&error) => return Err(violation(format!("{error:#}"))),
+            checked => checked?,
+        };
         if outcome.unforgotten == 0 && outcome.growth.iter().all(Growth::is_allowed) {
             nodes.discard();
         }
         Ok(outcome)
+    }
+
+    async fn start_nodes(&self, servers: &Servers) -> Result<Nodes> {
+        let first = free_port(NODES);
+        let mut variables = servers.variables();
+        variables.push(("RUST_LOG", "warn,catga_journal=info,catga_tape::cuts=debug".to_owned()));
+        variables.push((node::BANK, self.bank().display().to_string()));
+        if self.backend == Backend::Raft {
+            let members = (first..).take(NODES).map(|port| format!("http://127.0.0.1:{port}"));
+            variables.push(("CLUSTER_MEMBERS", members.collect::<Vec<_>>().join(",")));
+        }
+        let trial = match self.trial {
+            Trial::Faults => "--workload".to_owned(),
+            Trial::Soak(soak) => {
+                // Otherwise glibc keeps freed buffers in many arenas, which would hide a small leak.
+                variables.push(("MALLOC_ARENA_MAX", "2".to_owned()));
+                variables.push(("MALLOC_MMAP_THRESHOLD_", "131072".to_owned()));
+                format!("--soak {} --leak {}", soak.load, soak.leak_bytes)
+            }
+        };
+        let segment = self.segment_bytes >> 10;
+        let arguments = format!("{trial} --node --over {} --segment-kib {segment}", self.backend);
+        let options = ServerOptions::cluster_of(NODES, &self.program, &self.dir);
+        let options = options.into_iter().map(|mut node| {
+            node.variables.clone_from(&variables);
+            node.arguments(arguments.split(' '))
+        });
+        let disk = |at: &Path| match self.trial {
+            Trial::Faults => Disk::of_size(at, DISK_BYTES),
+            Trial::Soak(_) => Err("a soak needs none".to_owned()),
+        };
+        Ok(Nodes::start(options.collect(), first, disk).await?)
+    }
+
+    /// The file of [`Tills::bank`](tills::Tills::bank).
+    fn bank(&self) -> PathBuf {
+        self.dir.join("bank.txt")
     }
 
     async fn run_on(&self, nodes: &mut Nodes, servers: &mut Servers) -> Result<Outcome> {
@@ -157,12 +197,13 @@ impl Workload {
         customers: &mut Customers,
     ) -> Result<Outcome> {
         // So even the shortest run has forgotten events and compacted segments.
-        wait_until(async || {
-            customers.check()?;
-            nodes.processes.check_running()?;
-            Ok((nodes.compactions() == 0).then(|| "a node has compacted no segment".to_owned()))
-        })
-        .await?;
+        PATIENCE
+            .wait_while(async || {
+                customers.check()?;
+                nodes.processes.check_running()?;
+                Ok((nodes.compactions() == 0).then(|| "a node has compacted no segment".to_owned()))
+            })
+            .await?;
         let before = nodes.compactions();
         let mut outcome = faults::inject(self, nodes, servers, customers).await?;
         outcome.happened.insert("compactions".into(), nodes.compactions() - before);
@@ -174,19 +215,4 @@ impl Workload {
         }
         Ok(outcome)
     }
-}
-
-/// How long the nodes may take for anything that must happen, from the end of a fault.
-const PATIENCE: Duration = Duration::from_secs(120);
-
-/// Waits until `lacks` describes nothing. If that takes too long, its last description is the violation.
-async fn wait_until(mut lacks: impl AsyncFnMut() -> Result<Option<String>>) -> Result<()> {
-    let since = Instant::now();
-    while let Some(what) = lacks().await? {
-        if since.elapsed() > PATIENCE {
-            return Err(Violation(format!("after {PATIENCE:?}, {what}")).into());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    Ok(())
 }

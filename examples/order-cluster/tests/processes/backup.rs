@@ -3,13 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
+use catga_crash_test::harness::voters;
 use catga_fleet::{Server, ServerOptions, Servers};
 use catga_fuzz::by_tier;
-use serde_json::Value;
 
-use crate::operator::{order, run, run_at, voters, wait_until};
+use crate::operator::{order, orders, run, run_at, wait_until};
 use crate::program::PROGRAM;
 
 fn back_up(server: &Server) -> Result<String, String> {
@@ -20,16 +19,6 @@ fn back_up(server: &Server) -> Result<String, String> {
 fn copied(output: &str) -> u64 {
     let (_, rest) = output.rsplit_once(" files, ").expect("the number of bytes");
     rest.split_once(' ').and_then(|(bytes, _)| bytes.parse().ok()).expect("a number")
-}
-
-/// Returns all orders, sorted by id.
-pub(crate) async fn orders(server: &Server) -> Vec<Value> {
-    let call = Call::get("/orders/customer/ann").header("catga-read", "linearizable");
-    let answer = Client::new(vec![server.address()]).send(&call).await.expect("a response");
-    let shown: Value = answer.json().expect("JSON");
-    let mut orders = shown["orders"].as_array().expect("orders").clone();
-    orders.sort_by_key(|order| order["orderId"].as_str().map(ToOwned::to_owned));
-    orders
 }
 
 fn pieces(backups: &Path) -> Vec<PathBuf> {

@@ -7,8 +7,7 @@ use catga::{Backups, Position, S3};
 use catga_fleet::{Server, ServerOptions, Servers};
 use catga_servers::Seaweed;
 
-use crate::backup::orders;
-use crate::operator::{order, run, run_at};
+use crate::operator::{order, orders, run, run_at};
 use crate::program::{PROGRAM, WAIT, run_to_end};
 
 const URL: &str = "s3://backups/shop";

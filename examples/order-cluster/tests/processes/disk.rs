@@ -9,12 +9,13 @@ use std::fs;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
+use catga_crash_test::harness::files_below;
 use catga_fleet::Server;
 use catga_servers::{BTRFS, E2FSPROGS, Program, require_root};
 
 use self::frames::{Frames, flip};
 use self::mount::Mount;
-use self::rig::{Rig, files, options, startup_error};
+use self::rig::{Rig, options, startup_error};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_file_is_named_at_startup_and_left_unchanged() {
@@ -35,11 +36,11 @@ async fn a_corrupt_file_is_named_at_startup_and_left_unchanged() {
         ("the identity", &identity, half),
     ] {
         flip(path, at);
-        let before = files(&rig.data);
+        let before = files_below(&rig.data).expect("readable files");
         let output = rig.expect_startup_error().await;
         let name = path.file_name().expect("a name").to_string_lossy();
         assert!(output.contains(&*name), "{what}: {name} is missing in: {output}");
-        let after = files(&rig.data);
+        let after = files_below(&rig.data).expect("readable files");
         let names = || (before.keys().collect::<Vec<_>>(), after.keys().collect::<Vec<_>>());
         assert!(before == after, "{what}: the disk was changed: {:?}", names());
         flip(path, at);

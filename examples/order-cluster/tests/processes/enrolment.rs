@@ -8,7 +8,8 @@ use std::time::Duration;
 use catga::enrolment::{Base64, JoinRequest, JoinToken};
 use catga_cli::certificates::{CA, CA_KEY};
 use catga_cli::client::{Call, Client};
-use catga_fleet::{Server, ServerOptions, Servers, Status, free_port};
+use catga_crash_test::harness::{files_below, voters};
+use catga_fleet::{Server, ServerOptions, Servers, free_port};
 use order_cluster::service::CLUSTER;
 
 use crate::operator::{order, run, run_at, wait_until};
@@ -85,20 +86,6 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).expect("the file exists").permissions().mode() & 0o777
 }
 
-/// Returns all files below `dir`.
-fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(dir).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        if path.is_dir() {
-            found.extend(files(&path));
-        } else {
-            found.push((path.clone(), fs::read(&path).expect("a readable file")));
-        }
-    }
-    found
-}
-
 fn holds(mut content: &[u8], what: &[u8]) -> bool {
     // Most of a log segment is zeros.
     while content.ends_with(&[0; 4096]) {
@@ -148,9 +135,7 @@ async fn a_token_admits_one_node_and_is_stored_nowhere() {
     joined.wait_until_ready().await.expect("the node joins");
     let first = &cluster.servers.all()[0];
     run_at(first, &["members"], &["promote", "node4"]).expect("the node is promoted");
-    let four =
-        |status: &Status| status.members.iter().filter(|member| member.has_vote).count() == 4;
-    wait_until(&joined, "four vote", four).await;
+    wait_until(&joined, "four vote", |status| voters(status) == 4).await;
     order(&joined, "a-2").await;
 
     // node4 is a member now, so it needs a token that renews.
@@ -185,7 +170,7 @@ fn expect_token_is_not_stored(cluster: &Cluster, token: &str) {
     let public = JoinToken::parse(token).expect("a token").public_key().to_string();
     let mut known = 0;
     let mut logged = 0;
-    for (path, content) in files(cluster.dir.path()) {
+    for (path, content) in files_below(cluster.dir.path()).expect("readable files") {
         for secret in [token.as_bytes(), seed.as_bytes(), &bytes.0] {
             assert!(!holds(&content, secret), "{}", path.display());
         }

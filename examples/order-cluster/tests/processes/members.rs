@@ -2,31 +2,17 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
 
-use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
+use catga_crash_test::harness::{probe, voters};
 use catga_fleet::{Server, ServerOptions, Servers, free_port};
 
-use crate::operator::{order, run, run_at, start_cluster, voters, wait_until};
+use crate::operator::{PATIENCE, order, orders, run, run_at, start_cluster, wait_until};
 use crate::program::{PROGRAM, WAIT, signal};
 
 /// Runs `members` against a node.
 fn members(server: &Server, words: &[&str]) -> Result<String, String> {
     run_at(server, &["members"], words)
-}
-
-/// Waits until the process responds, even if it is not ready.
-async fn wait_until_live(server: &Server) {
-    let lives = async {
-        let mut client = Client::new(vec![server.address()]);
-        while !client.send(&Call::get("/livez")).await.is_ok_and(|answer| answer.status == 200) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), lives)
-        .await
-        .expect("the node responds while it waits for its peers");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,10 +102,7 @@ async fn a_cluster_grows_and_shrinks() {
         wait_until(server, "three vote", |status| voters(status) == 3).await;
     }
     order(first, "a-3").await;
-    let answer = Call::get("/orders/customer/ann").header("catga-read", "linearizable");
-    let answer = Client::new(vec![joined[1].address()]).send(&answer).await.expect("a response");
-    let shown: serde_json::Value = answer.json().expect("JSON");
-    assert_eq!(shown["orders"].as_array().map(Vec::len), Some(3), "{shown}");
+    assert_eq!(orders(&joined[1]).await.len(), 3);
 }
 
 /// Simulates several machines: each node has its own address, and all use the same port.
@@ -225,7 +208,8 @@ async fn a_signal_stops_a_node_that_waits_for_its_peers() {
     let mut server =
         Server::member(ServerOptions::new(PROGRAM, dir.path().join("node1")), port, all);
     server.spawn().expect("the node starts");
-    wait_until_live(&server).await;
+    let is_alive = async || probe(server.address(), "/livez", PATIENCE.limit()).await.is_ok();
+    WAIT.until_async("the node responds while it waits for its peers", is_alive).await;
     let pid = server.pid().expect("the program runs").to_string();
     signal("-TERM", &pid);
     let (status, output) = server.wait_until_exited().await.expect("the node exits");

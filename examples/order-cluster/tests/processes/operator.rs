@@ -1,13 +1,15 @@
 //! Starts nodes, runs the command line of an operator, and sends requests.
 
 use std::path::Path;
-use std::time::Duration;
 
-use catga_cli::client::{Answer, Call, Client};
+use catga_cli::client::{Answer, Client};
+use catga_crash_test::harness::{Order, Patience, order_call, orders_of};
 use catga_fleet::{Server, ServerOptions, Servers, Status};
-use order_cluster::messages::CreateOrder;
 
-use crate::program::{PROGRAM, command};
+use crate::program::{PROGRAM, WAIT, command};
+
+/// How long a request is repeated.
+pub(crate) const PATIENCE: Patience = Patience::secs(60).every_ms(10);
 
 /// Starts three nodes with their data in `dir`, and waits until they are ready.
 pub(crate) async fn start_cluster(dir: &Path) -> Servers {
@@ -35,25 +37,18 @@ pub(crate) fn run_at(server: &Server, tool: &[&str], words: &[&str]) -> Result<S
 
 /// Places an order of the customer `ann`.
 pub(crate) async fn order(server: &Server, key: &str) -> Answer {
-    let product_id = "PROD-001".to_owned();
-    let customer_id = "ann".to_owned();
-    let order = CreateOrder { product_id, quantity: 1, customer_id };
-    let call = Call::post("/orders", &order).keyed(key);
+    let call = order_call(key, 1, "ann");
     let answer = Client::new(vec![server.address()]).send(&call).await.expect("a response");
     assert_eq!(answer.status, 201, "{answer:?}");
     answer
 }
 
-/// Waits until the status of the node meets a condition.
-pub(crate) async fn wait_until(server: &Server, what: &str, condition: impl Fn(&Status) -> bool) {
-    let waited = tokio::time::timeout(Duration::from_secs(60), async {
-        while !server.status().await.as_ref().is_some_and(&condition) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    });
-    waited.await.unwrap_or_else(|_| panic!("timed out waiting until {what}"));
+/// Returns the orders of `ann`, the newest last.
+pub(crate) async fn orders(server: &Server) -> Vec<Order> {
+    orders_of("ann", &mut Client::new(vec![server.address()]), PATIENCE).await.expect("a list")
 }
 
-pub(crate) fn voters(status: &Status) -> usize {
-    status.members.iter().filter(|member| member.has_vote).count()
+/// Waits until the status of the node meets a condition.
+pub(crate) async fn wait_until(server: &Server, what: &str, condition: impl Fn(&Status) -> bool) {
+    WAIT.until_async(what, async || server.status().await.as_ref().is_some_and(&condition)).await;
 }

@@ -1,18 +1,16 @@
-use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use anyhow::Result;
+use catga_cli::client::{Call, Client};
 use hyper::StatusCode;
 use tokio::task::JoinSet;
 
 use crate::anomalies::{Anomaly, Findings};
-use crate::counters::Counters;
-use crate::error::Error;
+use crate::counters::{Counters, PATIENCE};
+use crate::harness::{Comparison, Order, Promise, describe, orders_of};
 use crate::ledger::{AcknowledgedOrder, ClientRecord, Ledger};
-use crate::order::{CustomerOrders, Order};
-use crate::order_client::{describe, replay};
-use crate::retry::send_until_answered;
-use catga_cli::client::{Call, Client};
+use crate::order_client::replay;
 
 /// How many orders of each client are replayed at each node.
 const REPLAYS: usize = 16;
@@ -22,10 +20,10 @@ const REPLAYS: usize = 16;
 ///
 /// # Errors
 /// When a task of the audit panics.
-pub async fn audit(servers: &[SocketAddr], ledger: &Arc<Ledger>) -> Result<Findings, Error> {
+pub async fn audit(servers: &[SocketAddr], ledger: &Arc<Ledger>) -> Result<Findings> {
     let counters = Arc::new(Counters::default());
     audit_with(servers, ledger, &counters).await?;
-    let findings = counters.counts.lock().findings.clone();
+    let findings = counters.report.lock().findings.clone();
     Ok(findings)
 }
 
@@ -34,10 +32,11 @@ pub(super) async fn audit_with(
     servers: &[SocketAddr],
     ledger: &Arc<Ledger>,
     counters: &Arc<Counters>,
-) -> Result<(), Error> {
+) -> Result<()> {
     let mut tasks = JoinSet::new();
     for number in 0..ledger.clients.len() {
-        let (servers, ledger) = (servers.to_vec(), Arc::clone(ledger));
+        let servers = servers.to_vec();
+        let ledger = Arc::clone(ledger);
         let counters = Arc::clone(counters);
         tasks.spawn(async move {
             let record = &ledger.clients[number];
@@ -45,7 +44,7 @@ pub(super) async fn audit_with(
                 let mut client = Client::new(vec![server]);
                 if read_back(&mut client, record, &counters).await.is_none() {
                     let what = format!("{} was not read back from {server}", record.customer);
-                    counters.report_unexpected(what);
+                    counters.add(Anomaly::Unexpected, what);
                 }
             }
         });
@@ -58,22 +57,27 @@ pub(super) async fn audit_with(
 
 /// Reads the orders of one client back from one node. Returns None if the node does not answer.
 async fn read_back(client: &mut Client, record: &ClientRecord, counters: &Counters) -> Option<()> {
-    let missing = check_customer(client, record, counters).await?;
+    // After this linearizable read, the node's other reads include all acknowledged orders too.
+    let listed = orders_of(&record.customer, client, PATIENCE).await;
+    let listed = listed.map_err(|why| counters.add(Anomaly::Unexpected, why.to_string())).ok()?;
+    let (missing, findings) = compare(record, &listed);
+    counters.report.lock().findings.extend(findings);
     for order in &record.orders {
         let call = Call::get(format!("/orders/{}", order.id()));
-        let answer = send_until_answered(client, &call, counters).await?.answer;
-        let (key, expected) = (&order.key, order.expected());
+        let answer = counters.send(client, &call).await?.answer;
+        let key = &order.key;
+        let expected = order.expected();
         let is_not_found = answer.status == StatusCode::NOT_FOUND;
         match answer.json::<Order>() {
             Some(found) if found == *expected => {}
-            // Already reported as lost by `check_customer`.
-            _ if is_not_found && missing.contains(&**key) => {}
+            // Already reported as lost by `compare`.
+            _ if is_not_found && missing.contains(key) => {}
             _ if is_not_found => {
-                counters.counts.lock().findings.add(Anomaly::Lost, format!("{key}: {expected:?}"));
+                counters.add(Anomaly::Lost, format!("{key}: {expected:?}"));
             }
             _ => {
                 let what = format!("{key} is {expected:?}, read {}", describe(&answer));
-                counters.counts.lock().findings.add(Anomaly::Mismatch, what);
+                counters.add(Anomaly::Mismatch, what);
             }
         }
     }
@@ -84,60 +88,29 @@ async fn read_back(client: &mut Client, record: &ClientRecord, counters: &Counte
     Some(())
 }
 
-/// Checks that a customer's list has one order for each key, in the order of acknowledgement. Returns
-/// the missing keys, or None if the node does not answer.
-async fn check_customer<'a>(
-    client: &mut Client,
-    record: &'a ClientRecord,
-    counters: &Counters,
-) -> Option<HashSet<&'a str>> {
-    if record.orders.is_empty() {
-        return Some(HashSet::new());
-    }
-    // After one linearizable read, the node's other reads include all acknowledged orders too.
-    let call = Call::get(format!("/orders/customer/{}", record.customer));
-    let call = call.header("catga-read", "linearizable");
-    let answer = send_until_answered(client, &call, counters).await?.answer;
-    let orders = match answer.json() {
-        Some(CustomerOrders { orders }) => orders,
-        None if answer.status == StatusCode::NOT_FOUND => Vec::new(),
-        None => {
-            let what = format!("the orders of {}: {}", record.customer, describe(&answer));
-            counters.report_unexpected(what);
-            return Some(HashSet::new());
-        }
+/// Checks that a customer's list has one order for each key, in the order of acknowledgement. Returns the missing keys.
+fn compare(record: &ClientRecord, orders: &[Order]) -> (Vec<String>, Findings) {
+    let promise = |order: &AcknowledgedOrder| Promise {
+        key: order.key.clone(),
+        order: Some(order.expected().clone()),
+        may_be_lost: false,
     };
-    let (missing, findings) = compare(record, &orders);
-    counters.counts.lock().findings.extend(findings);
-    Some(missing)
-}
-
-fn compare<'a>(record: &'a ClientRecord, orders: &[Order]) -> (HashSet<&'a str>, Findings) {
-    let (mut missing, mut findings) = (HashSet::new(), Findings::default());
-    let mut found: HashMap<&str, usize> = HashMap::new();
-    for order in orders {
-        *found.entry(&order.product_id).or_default() += 1;
+    let promises: Vec<_> = record.orders.iter().map(promise).collect();
+    let Comparison { lost, changed, doubled, foreign, .. } = Comparison::of(&promises, orders);
+    let mut findings = Findings::default();
+    for (anomaly, keys, what) in [
+        (Anomaly::Lost, &lost, "is not in the customer's list"),
+        (Anomaly::Mismatch, &changed, "differs from its acknowledgement"),
+        (Anomaly::Duplicated, &doubled, "has several orders"),
+        (Anomaly::Duplicated, &foreign, "was never acknowledged"),
+    ] {
+        keys.iter().for_each(|key| findings.add(anomaly, format!("{key} {what}")));
     }
-    for AcknowledgedOrder { key, .. } in &record.orders {
-        match found.remove(&**key) {
-            Some(1) => {}
-            Some(count) => findings.add(Anomaly::Duplicated, format!("{key}: {count} orders")),
-            None => {
-                missing.insert(&**key);
-                findings.add(Anomaly::Lost, format!("{key} is not in the customer's list"));
-            }
-        }
-    }
-    for (key, count) in found {
-        let what = format!("{key}: {count} orders, and none was acknowledged");
-        findings.add(Anomaly::Duplicated, what);
-    }
-    let expected = record.orders.iter().map(|order| order.expected());
+    let expected = record.orders.iter().map(AcknowledgedOrder::expected);
     if findings.is_empty() && !orders.iter().eq(expected) {
-        let what = format!("the list of {} differs from the acknowledgements", record.customer);
-        findings.add(Anomaly::Mismatch, what);
+        findings.add(Anomaly::Mismatch, format!("the list of {} is out of order", record.customer));
     }
-    (missing, findings)
+    (lost, findings)
 }
 
 #[cfg(test)]
@@ -146,8 +119,8 @@ mod tests {
     use catga::Uuid;
 
     use super::*;
+    use crate::harness::OrderStatus;
     use crate::ledger::Acknowledgement;
-    use crate::order::OrderStatus;
 
     fn order(key: &str) -> Order {
         Order {

@@ -1,76 +1,52 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use catga_cli::client::{Answered, Call, Client};
 use parking_lot::Mutex;
 
-use crate::anomalies::{Anomaly, Findings};
+use crate::anomalies::Anomaly;
+use crate::harness::Patience;
 use crate::outages::Outages;
+use crate::report::Report;
 
-/// The counters of a crash test, which all of its clients share.
+/// How long a request is retried before the crash test fails: many times the duration of a restart.
+pub(super) const PATIENCE: Patience = Patience::secs(90).every_ms(20);
+
+/// The counters of a crash test, which all of its clients share. No lock is held across an await.
 #[derive(Debug, Default)]
 pub(super) struct Counters {
-    /// Atomic, since the crash test polls both while the clients count.
-    acknowledged: AtomicUsize,
     in_flight: AtomicUsize,
-    /// Never locked across an await.
-    pub(crate) counts: Mutex<Counts>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Counts {
-    pub(super) cancelled: usize,
-    /// Answered keys that were sent again.
-    pub(super) replayed: usize,
-    /// Replayed keys that another node had answered before.
-    pub(super) replayed_elsewhere: usize,
-    /// Replayed keys that were first answered before a kill.
-    pub(super) replayed_after_kill: usize,
-    /// Requests that needed more than one attempt.
-    pub(super) retried: usize,
-    /// Attempts that were sent and not answered.
-    pub(super) unanswered: usize,
-    pub(super) kills: usize,
-    pub(super) kills_under_load: usize,
-    pub(super) kills_during_startup: usize,
-    /// Kills while a node received a snapshot.
-    pub(super) kills_during_catch_up: usize,
-    pub(super) longest_restart: Duration,
-    /// The number of terms that began during the test.
-    pub(super) elections: u64,
-    pub(super) outages: Outages,
-    pub(super) findings: Findings,
+    pub(super) report: Mutex<Report>,
+    pub(super) outages: Mutex<Outages>,
 }
 
 impl Counters {
+    /// Retries `call` until a node answers it. If none does, it reports an anomaly and returns None.
+    pub(super) async fn send(&self, client: &mut Client, call: &Call) -> Option<Answered> {
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
+        let answered = PATIENCE.send(client, call).await;
+        self.in_flight.fetch_sub(1, Ordering::Relaxed);
+        let answered =
+            answered.map_err(|why| self.add(Anomaly::Unexpected, why.to_string())).ok()?;
+        self.report.lock().unanswered += answered.lost as usize;
+        Some(answered)
+    }
+
     /// Counts an acknowledged order, whose successful attempt was sent at `sent`.
     pub(super) fn count_acknowledged(&self, sent: Instant) {
-        self.counts.lock().outages.acknowledged(sent);
-        self.acknowledged.fetch_add(1, Ordering::Relaxed);
+        self.outages.lock().acknowledged(sent);
+        self.report.lock().acknowledged += 1;
     }
 
     pub(super) fn acknowledged(&self) -> usize {
-        self.acknowledged.load(Ordering::Relaxed)
-    }
-
-    /// Counts a request as in flight until the guard is dropped.
-    pub(super) fn begin_request(&self) -> InFlight<'_> {
-        self.in_flight.fetch_add(1, Ordering::Relaxed);
-        InFlight(&self.in_flight)
+        self.report.lock().acknowledged
     }
 
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Relaxed)
     }
 
-    pub(super) fn report_unexpected(&self, description: String) {
-        self.counts.lock().findings.add(Anomaly::Unexpected, description);
-    }
-}
-
-pub(super) struct InFlight<'a>(&'a AtomicUsize);
-
-impl Drop for InFlight<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+    pub(super) fn add(&self, anomaly: Anomaly, description: String) {
+        self.report.lock().findings.add(anomaly, description);
     }
 }

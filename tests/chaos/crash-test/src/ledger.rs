@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga::Uuid;
 use catga_cli::client::Call;
 
-use crate::order::{NewOrder, Order};
+use crate::harness::{Order, order_call};
 
 /// All acknowledged orders: one answer for each idempotency key.
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ impl AcknowledgedOrder {
 
     /// Returns the request that placed the order.
     pub fn create_call(&self, customer: &str) -> Call {
-        create(&self.key, self.quantity, customer)
+        order_call(&self.key, self.quantity, customer)
     }
 
     /// Returns the request that cancels the order.
@@ -71,12 +71,6 @@ impl AcknowledgedOrder {
         let path = format!("/orders/{}/cancel", self.id());
         Call::post(path, &body).keyed(format!("{}-cancel", self.key))
     }
-}
-
-/// Returns a request for an order whose product is named after its key, so that it is unique.
-pub(super) fn create(key: &str, quantity: u32, customer: &str) -> Call {
-    let order = NewOrder { product_id: key, quantity, customer_id: customer };
-    Call::post("/orders", &order).keyed(key)
 }
 
 impl Ledger {

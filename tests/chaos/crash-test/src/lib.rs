@@ -1,5 +1,5 @@
 //! Crash tests: clients place orders while the service is killed and restarted, and every
-//! acknowledged order is read back afterwards.
+//! acknowledged order is read back afterwards. They are built on the [`harness`] of all tests of processes.
 //!
 //! Clients start at different nodes, and switch to the next node when a request fails. A client
 //! repeats an unanswered request under its idempotency key until it is answered, so the [`Ledger`]
@@ -11,15 +11,12 @@ mod audit;
 mod comparison;
 mod counters;
 mod demo;
-mod error;
+pub mod harness;
 mod ledger;
-mod load;
-mod order;
 mod order_client;
 mod outages;
 mod plan;
 mod report;
-mod retry;
 mod rolling_restart;
 mod run;
 
@@ -27,9 +24,7 @@ pub use self::anomalies::{Anomaly, Findings};
 pub use self::audit::audit;
 pub use self::comparison::compare_nodes;
 pub use self::demo::{Demo, demo};
-pub use self::error::Error;
 pub use self::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord, Ledger};
-pub use self::order::{Order, OrderStatus};
 pub use self::plan::{Kill, KillTiming, Plan, Target};
 pub use self::report::Report;
 pub use self::rolling_restart::{RollingRestart, rolling_restart, rolling_upgrade};

@@ -1,25 +1,12 @@
 use std::sync::Arc;
 
+use catga_cli::client::{Answered, Client};
 use hyper::StatusCode;
-use tokio::sync::watch;
 
 use crate::anomalies::Anomaly;
 use crate::counters::Counters;
-use crate::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord, create};
-use crate::order::{Order, OrderStatus};
-use crate::retry::send_until_answered;
-use catga_cli::client::{Answer, Answered, Client};
-
-/// The current phase of the clients of a crash test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
-    /// They send requests.
-    Running,
-    /// They send no new requests.
-    Paused,
-    /// They end after their current request.
-    Finished,
-}
+use crate::harness::{Gate, Order, OrderStatus, describe, order_call};
+use crate::ledger::{AcknowledgedOrder, Acknowledgement, ClientRecord};
 
 /// The percentage of requests that cancel an order.
 const CANCELS: usize = 10;
@@ -33,15 +20,14 @@ struct Aborted;
 pub(super) struct OrderClient {
     pub(super) http: Client,
     pub(super) rng: fastrand::Rng,
-    pub(super) phase: watch::Receiver<Phase>,
     pub(super) counters: Arc<Counters>,
     pub(super) record: ClientRecord,
 }
 
 impl OrderClient {
     /// Sends requests until the load is finished or an anomaly is found.
-    pub(super) async fn run(mut self) -> ClientRecord {
-        while self.wait_while_paused().await {
+    pub(super) async fn run(mut self, gate: &Gate) -> ClientRecord {
+        while let Some(_turn) = gate.turn().await {
             let known = self.record.orders.len();
             let choice = self.rng.usize(..100);
             let index = self.rng.usize(..known.max(1));
@@ -59,24 +45,18 @@ impl OrderClient {
         self.record
     }
 
-    /// Returns false if the load is finished.
-    async fn wait_while_paused(&mut self) -> bool {
-        let phase = self.phase.wait_for(|phase| *phase != Phase::Paused).await;
-        phase.is_ok_and(|phase| *phase == Phase::Running)
-    }
-
     async fn place(&mut self) -> Result<(), Aborted> {
-        let (customer, number) = (&self.record.customer, self.record.orders.len());
-        let key = format!("{customer}-{number}");
+        let customer = &self.record.customer;
+        let key = format!("{customer}-{}", self.record.orders.len());
         let quantity = self.rng.u32(1..10);
-        let call = create(&key, quantity, customer);
-        let sent = send_until_answered(&mut self.http, &call, &self.counters).await;
-        let response = sent.ok_or(Aborted)?;
+        let call = order_call(&key, quantity, customer);
+        let response = self.counters.send(&mut self.http, &call).await.ok_or(Aborted)?;
         let created = self.expect(&key, &response, StatusCode::CREATED, OrderStatus::Created)?;
-        let (order, kills) = (&created.order, self.counters.counts.lock().kills);
+        let order = &created.order;
+        let kills = self.counters.report.lock().kills;
         if (&order.product_id, order.quantity, &order.customer_id) != (&key, quantity, customer) {
             let what = format!("{key} requested a quantity of {quantity} and got {order:?}");
-            self.counters.counts.lock().findings.add(Anomaly::Mismatch, what);
+            self.counters.add(Anomaly::Mismatch, what);
         }
         let order = AcknowledgedOrder { key, quantity, kills, created, cancelled: None };
         self.record.orders.push(order);
@@ -91,11 +71,10 @@ impl OrderClient {
             return self.replay(index).await;
         }
         let (call, key) = (order.cancel_call(), order.key.clone());
-        let sent = send_until_answered(&mut self.http, &call, &self.counters).await;
-        let response = sent.ok_or(Aborted)?;
+        let response = self.counters.send(&mut self.http, &call).await.ok_or(Aborted)?;
         let cancelled = self.expect(&key, &response, StatusCode::OK, OrderStatus::Cancelled)?;
         self.record.orders[index].cancelled = Some(cancelled);
-        self.counters.counts.lock().cancelled += 1;
+        self.counters.report.lock().cancelled += 1;
         Ok(())
     }
 
@@ -118,11 +97,11 @@ impl OrderClient {
         let answer = &response.answer;
         let order = answer.json::<Order>().filter(|order| order.status == order_status);
         let Some(order) = order.filter(|_| answer.status == status) else {
-            self.counters.report_unexpected(format!("{key}: {}", describe(answer)));
+            self.counters.add(Anomaly::Unexpected, format!("{key}: {}", describe(answer)));
             return Err(Aborted);
         };
         if response.retries > 0 {
-            self.counters.counts.lock().retried += 1;
+            self.counters.report.lock().retried += 1;
         }
         Ok(Acknowledgement { body: answer.body.clone(), node: response.server, order })
     }
@@ -139,20 +118,16 @@ pub(super) async fn replay(
     let created = (order.create_call(customer), StatusCode::CREATED, &order.created);
     let cancelled = order.cancelled.as_ref().map(|it| (order.cancel_call(), StatusCode::OK, it));
     for (call, status, first) in [created].into_iter().chain(cancelled) {
-        let Answered { answer, server, .. } = send_until_answered(client, &call, counters).await?;
-        let mut counts = counters.counts.lock();
-        counts.replayed += 1;
-        counts.replayed_elsewhere += usize::from(server != first.node);
-        counts.replayed_after_kill += usize::from(order.kills < counts.kills);
+        let Answered { answer, server, .. } = counters.send(client, &call).await?;
+        let mut report = counters.report.lock();
+        report.replayed += 1;
+        report.replayed_elsewhere += usize::from(server != first.node);
+        report.replayed_after_kill += usize::from(order.kills < report.kills);
         if answer.status != status || answer.body != first.body {
             let first = String::from_utf8_lossy(&first.body);
             let what = format!("{} was answered {first}, then {}", order.key, describe(&answer));
-            counts.findings.add(Anomaly::Mismatch, what);
+            report.findings.add(Anomaly::Mismatch, what);
         }
     }
     Some(())
-}
-
-pub(super) fn describe(answer: &Answer) -> String {
-    format!("{} {}", answer.status, String::from_utf8_lossy(&answer.body))
 }

@@ -2,10 +2,9 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::anomalies::Findings;
-use crate::counters::Counters;
 
 /// The results of a crash test.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Report {
     /// Acknowledged orders.
@@ -41,27 +40,6 @@ pub struct Report {
 }
 
 impl Report {
-    pub(super) fn new(counters: &Counters) -> Self {
-        let counts = counters.counts.lock();
-        Self {
-            acknowledged: counters.acknowledged(),
-            cancelled: counts.cancelled,
-            kills: counts.kills,
-            kills_under_load: counts.kills_under_load,
-            kills_during_startup: counts.kills_during_startup,
-            kills_during_catch_up: counts.kills_during_catch_up,
-            unanswered: counts.unanswered,
-            retried: counts.retried,
-            replayed: counts.replayed,
-            replayed_elsewhere: counts.replayed_elsewhere,
-            replayed_after_kill: counts.replayed_after_kill,
-            elections: counts.elections,
-            longest_outage: counts.outages.longest(),
-            longest_restart: counts.longest_restart,
-            findings: counts.findings.clone(),
-        }
-    }
-
     /// Returns true if there are no anomalies, and at least one kill happened under load.
     pub fn passed(&self) -> bool {
         self.findings.is_empty() && self.kills_under_load > 0

@@ -2,16 +2,15 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use catga_fleet::{Server, ServerError, Servers};
+use anyhow::Result;
+use catga_cli::client::{Answer, RequestError};
+use catga_fleet::{Server, Servers};
 use hyper::StatusCode;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 
-use crate::ledger::create;
-use catga_cli::client::{Answer, Client, RequestError};
+use crate::harness::{Load, Worker, describe, order_call};
 
 /// The time under load before the first restart, between two restarts, and after the last.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
@@ -61,7 +60,7 @@ pub async fn rolling_restart(
     servers: &mut Servers,
     clients: usize,
     rounds: usize,
-) -> Result<RollingRestart, ServerError> {
+) -> Result<RollingRestart> {
     restart(servers, clients, rounds, |_| {}).await
 }
 
@@ -76,7 +75,7 @@ pub async fn rolling_upgrade(
     servers: &mut Servers,
     clients: usize,
     program: &Path,
-) -> Result<RollingRestart, ServerError> {
+) -> Result<RollingRestart> {
     restart(servers, clients, 1, |server| server.set_program(program)).await
 }
 
@@ -85,14 +84,12 @@ async fn restart(
     clients: usize,
     rounds: usize,
     before_start: impl Fn(&mut Server),
-) -> Result<RollingRestart, ServerError> {
+) -> Result<RollingRestart> {
     let addresses = servers.addresses();
-    let load = Arc::new(LoadState::default());
-    let mut tasks = JoinSet::new();
-    for number in 0..clients {
-        let (behind, ahead) = addresses.split_at(number % addresses.len());
-        tasks.spawn(place_orders([ahead, behind].concat(), number, Arc::clone(&load)));
-    }
+    let outcomes = Arc::new(Mutex::new(Outcomes::default()));
+    let load = Load::start(&addresses, clients, |worker| {
+        place_orders(worker, addresses.len(), Arc::clone(&outcomes))
+    });
     let mut restarts = 0;
     for _ in 0..rounds {
         for number in 0..addresses.len() {
@@ -106,17 +103,9 @@ async fn restart(
         }
     }
     tokio::time::sleep(RESTART_INTERVAL).await;
-    load.finished.store(true, Ordering::Release);
-    while tasks.join_next().await.is_some() {}
-    let outcomes = load.outcomes.lock();
-    Ok(RollingRestart { restarts, ..outcomes.counts.clone() })
-}
-
-#[derive(Debug, Default)]
-struct LoadState {
-    finished: AtomicBool,
-    /// Never locked across an await.
-    outcomes: Mutex<Outcomes>,
+    load.finish().await?;
+    let counts = outcomes.lock().counts.clone();
+    Ok(RollingRestart { restarts, ..counts })
 }
 
 #[derive(Debug, Default)]
@@ -126,27 +115,28 @@ struct Outcomes {
 }
 
 /// Places orders one after the other. A request goes to the next node only if it was not executed.
-async fn place_orders(servers: Vec<SocketAddr>, number: usize, load: Arc<LoadState>) {
-    let count = servers.len();
-    let mut client = Client::new(servers);
-    let (customer, mut placed) = (format!("roll-{number}"), 0);
-    while !load.finished.load(Ordering::Acquire) {
+async fn place_orders(worker: Worker, nodes: usize, outcomes: Arc<Mutex<Outcomes>>) -> Result<()> {
+    let Worker { number, mut client, gate } = worker;
+    let customer = format!("roll-{number}");
+    let mut placed = 0;
+    while gate.is_open() {
         placed += 1;
-        let call = create(&format!("{customer}-{placed}"), 1, &customer);
+        let call = order_call(&format!("{customer}-{placed}"), 1, &customer);
         let mut rejections = 0;
         loop {
             let node = client.server();
             let answer = client.send(&call).await;
-            if load.outcomes.lock().record(node, answer) {
+            if outcomes.lock().record(node, answer) {
                 break;
             }
             rejections += 1;
-            if rejections % count == 0 {
+            if rejections % nodes == 0 {
                 // No node accepts requests, for instance while leadership moves.
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
+    Ok(())
 }
 
 impl Outcomes {
@@ -160,10 +150,7 @@ impl Outcomes {
             // Both prove that the request was not executed.
             Err(RequestError::NotConnected(_)) => None,
             Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => None,
-            Ok(answer) => {
-                let body = String::from_utf8_lossy(&answer.body).into_owned();
-                Some(format!("{node}: {} {body}", answer.status))
-            }
+            Ok(answer) => Some(format!("{node}: {}", describe(&answer))),
             Err(why) => Some(format!("{node}: {why}")),
         };
         self.counts.redirected += usize::from(error.is_none());

@@ -1,15 +1,15 @@
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use catga_fleet::Servers;
 
 use crate::audit::audit_with;
 use crate::comparison::compare_nodes;
 use crate::counters::Counters;
-use crate::error::Error;
-use crate::load::Load;
-use crate::{Kill, KillTiming, Ledger, Plan, Report, Target};
+use crate::harness::{Load, Worker, violation};
+use crate::order_client::OrderClient;
+use crate::{ClientRecord, Kill, KillTiming, Ledger, Plan, Report, Target};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How long clients may make no progress while the service runs.
@@ -43,11 +43,20 @@ pub async fn run(
     servers: &mut Servers,
     plan: &Plan,
     on_progress: impl FnMut(Progress),
-) -> Result<(Arc<Ledger>, Report), Error> {
+) -> Result<(Arc<Ledger>, Report)> {
     let counters = Arc::new(Counters::default());
     let addresses = servers.addresses();
     let (_, first_term) = servers.leader().await?;
-    let load = Load::start(&addresses, plan.clients, plan.seed, &counters);
+    let mut rng = fastrand::Rng::with_seed(plan.seed);
+    // Not from the seed: the data may contain the orders of an earlier run with the same seed.
+    let run_id = fastrand::u32(..);
+    let load = Load::start(&addresses, plan.clients, |Worker { number, client, gate }| {
+        let record =
+            ClientRecord { customer: format!("{run_id:08x}-{number}"), orders: Vec::new() };
+        let counters = Arc::clone(&counters);
+        let client = OrderClient { http: client, rng: rng.fork(), counters, record };
+        async move { Ok(client.run(&gate).await) }
+    });
     let last_startup = Duration::ZERO;
     let mut test =
         CrashTest { servers, load: &load, counters: &counters, on_progress, last_startup };
@@ -56,21 +65,20 @@ pub async fn run(
     }
     test.wait_for_orders(plan.orders).await?;
     test.report_progress(true);
-    let ledger = Arc::new(load.finish().await?);
+    let ledger = Arc::new(Ledger { clients: load.finish().await? });
     audit_with(&addresses, &ledger, &counters).await?;
     let findings = compare_nodes(servers).await;
     let (_, last_term) = servers.leader().await?;
-    let mut counts = counters.counts.lock();
-    counts.findings.extend(findings);
-    counts.elections = last_term - first_term;
-    drop(counts);
-    let report = Report::new(&counters);
+    let mut report = counters.report.lock().clone();
+    report.findings.extend(findings);
+    report.elections = last_term - first_term;
+    report.longest_outage = counters.outages.lock().longest();
     Ok((ledger, report))
 }
 
 struct CrashTest<'a, F> {
     servers: &'a mut Servers,
-    load: &'a Load,
+    load: &'a Load<ClientRecord>,
     counters: &'a Counters,
     on_progress: F,
     last_startup: Duration,
@@ -78,11 +86,11 @@ struct CrashTest<'a, F> {
 
 impl<F: FnMut(Progress)> CrashTest<'_, F> {
     /// Waits until the kill is due, kills its targets, and restarts them.
-    async fn execute(&mut self, kill: Kill) -> Result<(), Error> {
+    async fn execute(&mut self, kill: Kill) -> Result<()> {
         self.wait_for_orders(self.counters.acknowledged() + kill.orders).await?;
+        let mut suspension = None;
         if let KillTiming::InBurst(_) = kill.timing {
-            self.load.pause();
-            self.wait_until(|test| test.counters.in_flight() == 0).await?;
+            suspension = Some(self.load.suspend().await);
             tokio::time::sleep(IDLE_TIME).await;
         }
         let count = self.servers.all().len();
@@ -91,19 +99,14 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
             Target::Follower => vec![(self.servers.leader().await?.0 + 1) % count],
             Target::All => (0..count).collect(),
         };
+        drop(suspension);
         if let KillTiming::InBurst(after) = kill.timing {
-            self.load.resume();
             self.wait_until(|test| test.counters.in_flight() > 0).await?;
             tokio::time::sleep(after).await;
         }
         // A kill without requests in flight tests nothing.
-        let under_load = Cell::new(false);
-        self.wait_until(|test| {
-            under_load.set(test.counters.in_flight() > 0);
-            under_load.get()
-        })
-        .await?;
-        self.counters.counts.lock().kills_under_load += usize::from(under_load.get());
+        let under_load = self.wait_until(|test| test.counters.in_flight() > 0).await?;
+        self.counters.report.lock().kills_under_load += usize::from(under_load);
         self.kill(&targets)?;
         if let KillTiming::WithDowntime(orders) | KillTiming::DuringCatchUp(orders, _) = kill.timing
         {
@@ -114,7 +117,7 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
             KillTiming::DuringStartup(part) => {
                 tokio::time::sleep(self.last_startup.mul_f64(part)).await;
                 let under_load = self.counters.in_flight() > 0;
-                self.counters.counts.lock().kills_during_startup += usize::from(under_load);
+                self.counters.report.lock().kills_during_startup += usize::from(under_load);
                 self.kill(&targets)?;
                 self.spawn(&targets)?;
             }
@@ -128,15 +131,15 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
         for number in targets {
             self.last_startup = self.servers.server_mut(number).wait_until_ready().await?;
         }
-        let mut counts = self.counters.counts.lock();
-        counts.longest_restart = counts.longest_restart.max(self.last_startup);
-        drop(counts);
+        let mut report = self.counters.report.lock();
+        report.longest_restart = report.longest_restart.max(self.last_startup);
+        drop(report);
         self.report_progress(false);
         Ok(())
     }
 
     /// Kills and restarts the targets as soon as one of them has received a part of a snapshot.
-    async fn kill_during_catch_up(&mut self, targets: &[usize]) -> Result<(), Error> {
+    async fn kill_during_catch_up(&mut self, targets: &[usize]) -> Result<()> {
         let since = Instant::now();
         self.wait_until(|test| {
             let servers = test.servers.all();
@@ -146,55 +149,55 @@ impl<F: FnMut(Progress)> CrashTest<'_, F> {
         .await?;
         let is_installing = since.elapsed() <= SNAPSHOT_TIMEOUT;
         self.kill(targets)?;
-        self.counters.counts.lock().kills_during_catch_up += usize::from(is_installing);
+        self.counters.report.lock().kills_during_catch_up += usize::from(is_installing);
         self.spawn(targets)
     }
 
-    fn spawn(&mut self, numbers: &[usize]) -> Result<(), Error> {
+    fn spawn(&mut self, numbers: &[usize]) -> Result<()> {
         for number in numbers {
             self.servers.server_mut(*number).spawn()?;
         }
         Ok(())
     }
 
-    fn kill(&mut self, targets: &[usize]) -> Result<(), Error> {
+    fn kill(&mut self, targets: &[usize]) -> Result<()> {
         let since = Instant::now();
         self.servers.kill(targets)?;
-        let exited = Instant::now();
-        let mut counts = self.counters.counts.lock();
-        counts.outages.begin(since, exited);
-        counts.kills += 1;
-        drop(counts);
+        self.counters.outages.lock().begin(since, Instant::now());
+        self.counters.report.lock().kills += 1;
         self.report_progress(false);
         Ok(())
     }
 
-    async fn wait_for_orders(&mut self, count: usize) -> Result<(), Error> {
-        self.wait_until(|test| test.counters.acknowledged() >= count).await
+    async fn wait_for_orders(&mut self, count: usize) -> Result<()> {
+        self.wait_until(|test| test.counters.acknowledged() >= count).await.map(drop)
     }
 
-    /// Waits until `condition` holds. Returns early if there is an anomaly, so that the test ends and
-    /// reports it.
-    async fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> Result<(), Error> {
-        let (mut seen, mut since) = (self.counters.acknowledged(), Instant::now());
-        while !condition(self) && self.counters.counts.lock().findings.is_empty() {
+    /// Waits until `condition` holds. Returns false if there is an anomaly first, so that the test ends and reports it.
+    async fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> Result<bool> {
+        let mut seen = self.counters.acknowledged();
+        let mut since = Instant::now();
+        while !condition(self) {
+            if !self.counters.report.lock().findings.is_empty() {
+                return Ok(false);
+            }
             self.servers.check_running()?;
             let now = self.counters.acknowledged();
             if now != seen {
-                (seen, since) = (now, Instant::now());
+                seen = now;
+                since = Instant::now();
             }
             if since.elapsed() > STALL_TIMEOUT {
-                return Err(Error::Stalled(STALL_TIMEOUT));
+                return Err(violation(format!("no order was acknowledged for {STALL_TIMEOUT:?}")));
             }
             self.report_progress(false);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Ok(())
+        Ok(true)
     }
 
     fn report_progress(&mut self, is_auditing: bool) {
-        let (acknowledged, kills) =
-            (self.counters.acknowledged(), self.counters.counts.lock().kills);
+        let Report { acknowledged, kills, .. } = *self.counters.report.lock();
         (self.on_progress)(Progress { acknowledged, kills, is_auditing });
     }
 }

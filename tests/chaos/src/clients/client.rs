@@ -6,8 +6,8 @@ use anyhow::Result;
 use catga_check::{Action, Level, Operation, Outcome, Recorder};
 use catga_cli::client::Client as Connection;
 use catga_core::Position;
+use catga_crash_test::harness::Gate;
 use fastrand::Rng;
-use tokio::sync::watch;
 
 use super::shared_orders::{SharedOrder, SharedOrders};
 use crate::requests::{request_for, send_recorded};
@@ -97,10 +97,10 @@ impl Client {
     ///
     /// # Errors
     /// If the history cannot be written.
-    pub(super) async fn work(mut self, running: watch::Receiver<bool>) -> Result<()> {
-        while *running.borrow() {
+    pub(super) async fn work(mut self, gate: Arc<Gate>) -> Result<()> {
+        while gate.is_open() {
             if let Some(request) = self.next_request() {
-                self.execute(request, &running).await?;
+                self.execute(request, &gate).await?;
             }
             // Throttles the client, so that the history stays small enough to check.
             tokio::time::sleep(Duration::from_millis(self.rng.u64(2..40))).await;
@@ -158,11 +158,7 @@ impl Client {
     }
 
     /// Sends a request, with retries according to the policy.
-    async fn execute(
-        &mut self,
-        mut request: Request,
-        running: &watch::Receiver<bool>,
-    ) -> Result<()> {
+    async fn execute(&mut self, mut request: Request, gate: &Gate) -> Result<()> {
         let mut node = self.rng.usize(..self.nodes.len());
         let once = self.policy == RetryPolicy::Never || request.key.is_none() || request.is_changed;
         let most = if once { 1 } else { ATTEMPTS };
@@ -173,7 +169,7 @@ impl Client {
                 request.answered = true;
                 break;
             }
-            if !*running.borrow() {
+            if !gate.is_open() {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(self.rng.u64(2..100))).await;

@@ -2,17 +2,17 @@
 //! their inbox until the operator resumes it. Each new order then gets its saga.
 
 mod audit;
-mod shop;
+mod replicas;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use catga_crash_test::harness::{RecordedLoad, violation};
 
 use self::audit::Disaster;
-use self::shop::Shop;
-use super::clients::Clients;
-use super::{DrillReport, deviation, wait_until};
+use self::replicas::Replicas;
+use super::{CLIENTS, DrillReport, PATIENCE};
 
 /// The number of orders between two steps.
 const ORDERS: usize = 60;
@@ -21,43 +21,46 @@ const ORDERS: usize = 60;
 const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
-    let mut shop = Shop::start(program, dir).await?;
-    let clients = Clients::start(&shop.replicas.addresses(), shop::order, PAUSE);
+    let mut replicas = Replicas::start(program, dir).await?;
+    let clients =
+        RecordedLoad::start(&replicas.processes.addresses(), CLIENTS, PAUSE, replicas::order);
     clients.wait_for(ORDERS).await?;
     let dump_began = Instant::now();
-    let dumped = shop.dump().await?;
+    let dumped = replicas.dump().await?;
 
     // These sagas end, and the restore takes their rows. A sequence would give their keys to new orders.
     let later = clients.wait_for(ORDERS).await?;
-    wait_until("the orders around the dump are fulfilled", async || {
-        let rows = shop.rows().await?;
-        Ok((!rows.iter().any(|row| row.number <= later.number && row.is_open())).then_some(()))
-    })
-    .await?;
-    let sagas = shop.ended_sagas(0).await?;
+    PATIENCE
+        .until("the orders around the dump are fulfilled", async || {
+            let rows = replicas.rows().await?;
+            Ok((!rows.iter().any(|row| row.number <= later.number && row.is_open())).then_some(()))
+        })
+        .await?;
+    let sagas = replicas.ended_sagas(0).await?;
 
     // With a steady flow of transactions, `pg_restore` would lose one deadlock after the other.
     let suspension = clients.suspend().await;
-    shop.restore().await?;
+    replicas.restore().await?;
     let disaster = Disaster { dump_began, dumped, sagas, restored: Instant::now() };
     drop(suspension);
 
-    wait_until("a finding says that the inbox waits for `resume`", async || {
-        shop.replicas.check_running()?;
-        Ok(shop.is_inbox_held().await?.then_some(()))
-    })
-    .await?;
+    PATIENCE
+        .until("a finding says that the inbox waits for `resume`", async || {
+            replicas.processes.check_running()?;
+            Ok(replicas.is_inbox_held().await?.then_some(()))
+        })
+        .await?;
     clients.wait_for(ORDERS).await?;
-    let rows = shop.rows().await?;
+    let rows = replicas.rows().await?;
     if let Some(row) = rows.iter().find(|row| !row.is_open() && disaster.in_dump(row).is_none()) {
-        return Err(deviation(format!("the held inbox has taken the order {}", row.number)));
+        return Err(violation(format!("the held inbox has taken the order {}", row.number)));
     }
 
     // The keys of the shop are random, so the manual has no renumbering for it.
-    shop.resume().await?;
+    replicas.resume().await?;
     clients.wait_for(ORDERS).await?;
-    let requests = clients.stop().await;
+    let requests = clients.finish().await?;
     // Without its directory, this replica knows only the sagas that are in the database again.
-    shop.replace_replica(1).await?;
-    audit::run(&shop, &disaster, &requests).await
+    replicas.replace_replica(1).await?;
+    audit::run(&replicas, &disaster, &requests).await
 }

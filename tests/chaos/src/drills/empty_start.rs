@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::{probe, violation};
 use catga_fleet::Servers;
 
 use super::production::{ORDERS, Production};
-use super::{DrillReport, audit, deviation, wait_until};
+use super::{DrillReport, PATIENCE, audit};
 
 /// How long the nodes must still refuse after each has advised a restore. Founding a cluster takes less.
 const REFUSAL: Duration = Duration::from_secs(5);
@@ -21,17 +22,18 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     production.wait_until_backed_up(&backed_up).await?;
     clients.wait_for(ORDERS).await?;
     production.lose(&[0, 1, 2])?;
-    let requests = clients.stop().await;
+    let requests = clients.finish().await?;
 
     let retry = audit::order(backed_up.number);
     let nodes = &mut production.nodes;
     nodes.spawn()?;
-    wait_until("each empty node advises a restore in its log", async || {
-        check_refusal(nodes, &retry).await?;
-        let advise = nodes.all().iter().all(|node| node.log_since_start().contains("restore"));
-        Ok(advise.then_some(()))
-    })
-    .await?;
+    PATIENCE
+        .until("each empty node advises a restore in its log", async || {
+            check_refusal(nodes, &retry).await?;
+            let advise = nodes.all().iter().all(|node| node.log_since_start().contains("restore"));
+            Ok(advise.then_some(()))
+        })
+        .await?;
     let since = Instant::now();
     while since.elapsed() < REFUSAL {
         check_refusal(nodes, &retry).await?;
@@ -40,7 +42,7 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
 
     // The list decides which orders may be lost, before `restore` has chosen. It must have the backup seen above.
     let last = production.newest_backup_with(&backed_up).await?;
-    let last = last.ok_or_else(|| deviation("the empty nodes have removed backups"))?;
+    let last = last.ok_or_else(|| violation("the empty nodes have removed backups"))?;
     production.restore(&[], last).await?;
     audit::run(&production.nodes.addresses(), &requests, Some(last)).await
 }
@@ -48,15 +50,15 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
 /// Fails if a node has exited, is ready, or acknowledges the `retry` of an order that is in the backups.
 async fn check_refusal(nodes: &mut Servers, retry: &Call) -> Result<()> {
     nodes.check_running()?;
-    let probe = Call::get("/readyz");
+    let timeout = Duration::from_secs(1);
     for node in nodes.all() {
-        let mut client = Client::new(vec![node.address()]).timeout(Duration::from_secs(1));
+        let mut client = Client::new(vec![node.address()]).timeout(timeout);
         let name = &node.options().node;
         if client.send(retry).await.is_ok_and(|answer| answer.status.is_success()) {
-            return Err(deviation(format!("the empty {name} has made a second order for a key")));
+            return Err(violation(format!("the empty {name} has made a second order for a key")));
         }
-        if client.send(&probe).await.is_ok_and(|answer| answer.status.is_success()) {
-            return Err(deviation(format!("the empty {name} is ready beside its backups")));
+        if probe(node.address(), "/readyz", timeout).await.is_ok() {
+            return Err(violation(format!("the empty {name} is ready beside its backups")));
         }
     }
     Ok(())

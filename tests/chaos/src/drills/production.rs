@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use catga::Position;
+use catga_crash_test::harness::{Attempt, OPERATOR_TOKEN, RecordedLoad, violation, voters};
 use catga_fleet::{Server, ServerOptions, Servers};
 use catga_servers::Seaweed;
 use serde::Deserialize;
 
 use super::audit::{self, position_of};
-use super::clients::{Clients, Request};
 use super::tool::{Tool, Variables};
-use super::{DATA, deviation, wait_until};
-use crate::cluster::OPERATOR_TOKEN;
+use super::{CLIENTS, DATA, PATIENCE};
+use crate::nodes::start_one_by_one;
 
 /// Where the backups are.
 pub(super) const BACKUPS: &str = "s3://backups/shop";
@@ -70,8 +70,8 @@ impl Production {
         Ok(Self { nodes, operator, variables, _bucket: bucket })
     }
 
-    pub(super) fn start_clients(&self) -> Clients {
-        Clients::start(&self.nodes.addresses(), audit::order, PAUSE)
+    pub(super) fn start_clients(&self) -> RecordedLoad {
+        RecordedLoad::start(&self.nodes.addresses(), CLIENTS, PAUSE, audit::order)
     }
 
     /// Kills these nodes at once, and deletes their data.
@@ -98,7 +98,7 @@ impl Production {
     }
 
     /// Returns the newest backup that has the order of `request`.
-    pub(super) async fn newest_backup_with(&self, request: &Request) -> Result<Option<Backup>> {
+    pub(super) async fn newest_backup_with(&self, request: &Attempt) -> Result<Option<Backup>> {
         let position = position_of(request)?;
         let backups: Vec<Backup> = self.operator.read(&["backups", BACKUPS]).await?;
         let covering = backups.into_iter().filter(|backup| backup.covers(position));
@@ -106,15 +106,15 @@ impl Production {
     }
 
     /// Waits until the schedule has made a backup with the order of `request`.
-    pub(super) async fn wait_until_backed_up(&self, request: &Request) -> Result<()> {
+    pub(super) async fn wait_until_backed_up(&self, request: &Attempt) -> Result<()> {
         // `backups` fails for a bucket without any.
         let has_one = async || Ok(self.operator.attempt(&["backups", BACKUPS]).await?.ok());
-        wait_until("the schedule has made its first backup", has_one).await?;
+        PATIENCE.until("the schedule has made its first backup", has_one).await?;
         let what = format!("a scheduled backup has the order {}", request.number);
-        wait_until(&what, async || self.newest_backup_with(request).await).await.map(drop)
+        PATIENCE.until(&what, async || self.newest_backup_with(request).await).await.map(drop)
     }
 
-    /// Follows the steps of a restore in the manual, with these further `options` of `restore`. It is a deviation if
+    /// Follows the steps of a restore in the manual, with these further `options` of `restore`. It is a violation if
     /// that command takes another backup than `expected`.
     pub(super) async fn restore(&mut self, options: &[&str], expected: Backup) -> Result<()> {
         #[derive(Deserialize)]
@@ -135,20 +135,13 @@ impl Production {
         let Restored { backup } = self.operator.read(&words).await?;
         if backup.number != expected.number {
             let what = format!("`restore` took backup {}, not {}", backup.number, expected.number);
-            return Err(deviation(what));
+            return Err(violation(what));
         }
 
-        for node in self.nodes.all_mut() {
-            node.spawn()?;
-            node.wait_until_ready().await?;
-        }
+        start_one_by_one(&mut self.nodes).await?;
         let first = &self.nodes.all()[0];
-        wait_until("the new cluster has three voters", async || {
-            let members = first.status().await.map(|status| status.members).unwrap_or_default();
-            let voters = members.iter().filter(|member| member.has_vote).count();
-            Ok((voters == 3).then_some(()))
-        })
-        .await?;
+        let is_complete = async || Ok(first.status().await.filter(|status| voters(status) == 3));
+        PATIENCE.until("the new cluster has three voters", is_complete).await?;
         self.operator.run(&["resume", "--at", &first.address().to_string()]).await?;
         self.back_up(first).await
     }

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use anyhow::Result;
 use catga_cli::client::Client;
+use catga_crash_test::harness::{Order, violation};
 use catga_fleet::{Server, ServerOptions};
 
-use super::clients::demand;
 use super::production::{BACKUPS, ORDERS, Production, RESTORE};
-use super::{DATA, DrillReport, audit, deviation};
+use super::{DATA, DrillReport, PATIENCE, audit};
 
 pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     let mut production = Production::start(program, dir, "1s").await?;
@@ -28,19 +28,19 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     production.wait_until_backed_up(&after).await?;
     clients.wait_for(ORDERS).await?;
     production.lose(&[0, 1, 2])?;
-    let requests = clients.stop().await;
+    let requests = clients.finish().await?;
     // The copy outlives production, so the newest backup is the wrong one.
     order_and_back_up(&production, &copy, "trial-2").await?;
     copy.stop().await?;
 
     let last = production.newest_backup_with(&after).await?;
-    let last = last.ok_or_else(|| deviation("the copy has removed backups of production"))?;
+    let last = last.ok_or_else(|| violation("the copy has removed backups of production"))?;
     let Err(refusal) = production.operator.attempt(&RESTORE).await? else {
-        return Err(deviation("`restore` has chosen between production and its copy"));
+        return Err(violation("`restore` has chosen between production and its copy"));
     };
     if !refusal.contains(&format!("--which {}:", last.number)) {
         let what = format!("`restore` does not offer backup {}: {refusal}", last.number);
-        return Err(deviation(what));
+        return Err(violation(what));
     }
     production.restore(&["--which", &last.number.to_string()], last).await?;
     audit::run(&production.nodes.addresses(), &requests, Some(last)).await
@@ -48,6 +48,6 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
 
 async fn order_and_back_up(production: &Production, copy: &Server, key: &str) -> Result<()> {
     let mut client = Client::new(vec![copy.address()]);
-    demand(&mut client, &audit::order_with_key(key)).await?;
+    PATIENCE.read::<Order>(&mut client, &audit::order_with_key(key)).await?;
     production.back_up(copy).await
 }

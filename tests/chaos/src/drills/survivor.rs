@@ -1,14 +1,12 @@
 //! Two of three disks are lost. The operator backs up the directory of the third node, and no order is lost.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::{Context, Result};
+use catga_crash_test::harness::{files_below, violation};
 
 use super::production::{BACKUPS, Backup, ORDERS, Production};
-use super::{DATA, DrillReport, audit, deviation};
+use super::{DATA, DrillReport, audit};
 
 pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     // The schedule makes no backup during the drill, so only the nodes have the later orders.
@@ -28,32 +26,17 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     // The survivor crashes too, with entries that it does not know to be committed.
     production.nodes.kill(&[leader, survivor])?;
     production.lose(&[leader])?;
-    let requests = clients.stop().await;
+    let requests = clients.finish().await?;
 
     let stopped = format!("{DATA}/{}", production.nodes.all()[survivor].options().node);
-    let read = || files_in(&dir.join(&stopped)).with_context(|| format!("read {stopped}"));
+    let read = || files_below(&dir.join(&stopped)).with_context(|| format!("read {stopped}"));
     let files = read()?;
     let words = ["backup", "--stopped", &stopped, "--into", BACKUPS];
     let backup: Backup = production.operator.read(&words).await?;
     if read()? != files {
-        return Err(deviation(format!("`backup --stopped` has changed {stopped}")));
+        return Err(violation(format!("`backup --stopped` has changed {stopped}")));
     }
 
     production.restore(&[], backup).await?;
     audit::run(&production.nodes.addresses(), &requests, None).await
-}
-
-/// Returns the content of each file below `dir`.
-fn files_in(dir: &Path) -> io::Result<BTreeMap<PathBuf, Vec<u8>>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            files.extend(files_in(&path)?);
-        } else {
-            let content = fs::read(&path)?;
-            files.insert(path, content);
-        }
-    }
-    Ok(files)
 }

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result};
+use catga_crash_test::harness::violation;
 use serde::de::DeserializeOwned;
 use tokio::process::Command;
 
-use super::{PATIENCE, deviation};
+use super::PATIENCE;
 
 /// A command inherits no other variables, since one such as `PGHOSTADDR` would send it to a server of the developer.
 const INHERITED: [&str; 3] = ["PATH", "LD_LIBRARY_PATH", "TMPDIR"];
@@ -44,8 +45,9 @@ impl Tool {
 
         let name = self.program.file_name().unwrap_or_default();
         let line = format!("{} {}", name.display(), words.join(" "));
-        let Ok(ended) = tokio::time::timeout(PATIENCE, command.output()).await else {
-            return Err(deviation(format!("`{line}` has not ended within {PATIENCE:?}")));
+        let limit = PATIENCE.limit();
+        let Ok(ended) = tokio::time::timeout(limit, command.output()).await else {
+            return Err(violation(format!("`{line}` has not ended within {limit:?}")));
         };
         let ended = ended.with_context(|| format!("start {}", self.program.display()))?;
         let output = String::from_utf8_lossy(&ended.stdout).into_owned();
@@ -64,14 +66,14 @@ impl Tool {
     /// Runs a command that the manual says will work. Returns its standard output.
     pub(super) async fn run(&self, words: &[&str]) -> Result<String> {
         let ended = self.attempt(words).await?;
-        ended.map_err(|why| deviation(format!("`{}` has failed: {why}", words.join(" "))))
+        ended.map_err(|why| violation(format!("`{}` has failed: {why}", words.join(" "))))
     }
 
     /// Does the same as [`run`](Self::run) with `-o json`, and decodes the output.
     pub(super) async fn read<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T> {
         let output = self.run(&[words, &["-o", "json"]].concat()).await?;
         serde_json::from_str(&output).map_err(|error| {
-            deviation(format!("cannot decode the output of `{}`: {error}", words.join(" ")))
+            violation(format!("cannot decode the output of `{}`: {error}", words.join(" ")))
         })
     }
 }

@@ -1,7 +1,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::probe;
 
 use crate::cluster::{Cluster, Node};
 
@@ -24,7 +24,7 @@ pub(super) async fn wait_until_alive(
     number: usize,
 ) -> Result<()> {
     let began = Instant::now();
-    while let Err(why) = answers(cluster, number).await {
+    while let Err(why) = probe(cluster.addresses()[number], "/livez", ANSWER_WAIT).await {
         if let Err(ended) = node.server.check_running() {
             return cluster.report_exit(node, ended);
         }
@@ -51,7 +51,7 @@ pub(super) async fn check_alive(
 ) -> Result<()> {
     let began = Instant::now();
     while node.server.pid().is_some() && began.elapsed() < lasts {
-        let answered = answers(cluster, number).await;
+        let answered = probe(cluster.addresses()[number], "/livez", ANSWER_WAIT).await;
         if answered.is_err() {
             // A node whose start fails closes its port before its process ends.
             tokio::time::sleep(EXIT_WAIT).await;
@@ -66,14 +66,4 @@ pub(super) async fn check_alive(
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
-}
-
-/// Sends `GET /livez` once.
-async fn answers(cluster: &Cluster, number: usize) -> Result<(), String> {
-    let mut client = Client::new(vec![cluster.addresses()[number]]).timeout(ANSWER_WAIT);
-    match client.send(&Call::get("/livez")).await {
-        Ok(answer) if answer.status == 200 => Ok(()),
-        Ok(answer) => Err(answer.status.to_string()),
-        Err(why) => Err(why.to_string()),
-    }
 }

@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use catga_cli::client::{Call, Client, RequestError};
+use catga_crash_test::harness::as_operator;
 use catga_fleet::Status;
 use fastrand::Rng;
 use hyper::StatusCode;
 use tokio::sync::MutexGuard;
 
 use super::{FaultOutcome, Target, names};
-use crate::cluster::{Cluster, Node, OPERATOR_TOKEN};
+use crate::cluster::{Cluster, Node};
 use crate::disk;
 
 /// Time limit of a membership change, during which other faults continue.
@@ -97,8 +98,7 @@ fn empty(dir: &Path) -> std::io::Result<()> {
 
 /// Asks the other nodes in turn to remove the member until one confirms it.
 async fn remove(others: &[SocketAddr], name: &str) -> bool {
-    let token = format!("Bearer {OPERATOR_TOKEN}");
-    let call = Call::delete(format!("/cluster/members/{name}")).header("authorization", token);
+    let call = as_operator(Call::delete(format!("/cluster/members/{name}")));
     let since = Instant::now();
     // An earlier request without an answer may have succeeded.
     let mut may_be_done = false;

@@ -6,30 +6,31 @@ use std::fs;
 use anyhow::{Context, Result};
 use catga_cli::client::{Call, Client};
 use catga_crash_test::compare_nodes;
+use catga_crash_test::harness::{as_operator, linearizable, violation};
 use catga_fleet::Server;
 use serde_json::Value;
 
-use super::customers::{ledgers, read};
-use super::nodes::{Nodes, bank};
-use super::shop::records::{Ledger, Stage, Totals};
-use super::shop::{SumTills, is_cancelled};
-use super::{Trial, Violation, Workload, wait_until};
-use crate::cluster::OPERATOR_TOKEN;
+use super::customers::ledgers;
+use super::tills::records::{Ledger, Stage, Totals};
+use super::tills::{SumTills, is_cancelled};
+use super::{PATIENCE, Trial, Workload};
+use crate::nodes::Nodes;
 
 /// Audits the nodes after `orders` were answered, and shuts them down.
 pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Result<()> {
     let mut any = Client::new(nodes.processes.addresses());
     // A saga answers before its compensations have run.
-    wait_until(async || {
-        let open = Call::get("/cluster/sagas").header("catga-read", "linearizable");
-        let open: Value = read(&mut any, &as_operator(open)).await?;
-        let is_empty = open["items"].as_array().is_some_and(Vec::is_empty);
-        Ok((!is_empty).then(|| format!("sagas are open: {open}")))
-    })
-    .await?;
+    PATIENCE
+        .wait_while(async || {
+            let open = linearizable(Call::get("/cluster/sagas"));
+            let open: Value = PATIENCE.read(&mut any, &as_operator(open)).await?;
+            let is_empty = open["items"].as_array().is_some_and(Vec::is_empty);
+            Ok((!is_empty).then(|| format!("sagas are open: {open}")))
+        })
+        .await?;
 
     let wrong_totals = match plan.trial {
-        Trial::Faults => check_shop(plan, nodes, orders).await?,
+        Trial::Faults => check_tills(plan, nodes, orders).await?,
         Trial::Soak(soak) => soak.check_totals(nodes, orders).await?,
     };
     fail_if_any(&wrong_totals)?;
@@ -37,14 +38,14 @@ pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Resu
     let nodes = &mut nodes.processes;
     let mut wrong = Vec::new();
     for node in nodes.all() {
-        wait_until(async || Ok(sickness(node).await)).await?;
+        PATIENCE.wait_while(async || Ok(sickness(node).await)).await?;
     }
     let differences = compare_nodes(nodes).await;
     wrong.extend((!differences.is_empty()).then(|| differences.to_string()));
     nodes.stop().await?;
     for node in nodes.all() {
         let files = catga::tools::verify(&node.options().dir);
-        let files = files.map_err(|fault| Violation(fault.to_string()))?;
+        let files = files.map_err(|fault| violation(fault.to_string()))?;
         for file in files {
             wrong.extend(file.found.err().map(|why| format!("{}: {why}", file.path.display())));
         }
@@ -55,12 +56,13 @@ pub(super) async fn run(plan: &Workload, nodes: &mut Nodes, orders: u32) -> Resu
     fail_if_any(&wrong)
 }
 
-/// Describes each total of the shop that is not that of `orders`.
-async fn check_shop(plan: &Workload, nodes: &Nodes, orders: u32) -> Result<Vec<String>> {
+/// Describes each total of the tills that is not that of `orders`.
+async fn check_tills(plan: &Workload, nodes: &Nodes, orders: u32) -> Result<Vec<String>> {
     let expected = expected(orders);
     let mut wrong = Vec::new();
     let mut any = Client::new(nodes.processes.addresses());
-    let tills: Totals = read(&mut any, &Call::post("/sums", &SumTills {}).keyed("audit")).await?;
+    let tills: Totals =
+        PATIENCE.read(&mut any, &Call::post("/sums", &SumTills {}).keyed("audit")).await?;
     if tills != expected.totals {
         wrong.push(format!("the aggregates have {tills:?}"));
     }
@@ -75,7 +77,7 @@ async fn check_shop(plan: &Workload, nodes: &Nodes, orders: u32) -> Result<Vec<S
     if !wrong.is_empty() {
         wrong.push(format!("{orders} orders give {expected:?}"));
     }
-    wrong.extend(check_bank(&fs::read_to_string(bank(plan)).context("read the bank")?, orders));
+    wrong.extend(check_bank(&fs::read_to_string(plan.bank()).context("read the bank")?, orders));
     Ok(wrong)
 }
 
@@ -83,11 +85,7 @@ async fn check_shop(plan: &Workload, nodes: &Nodes, orders: u32) -> Result<Vec<S
 const ALARMS: [&str; 2] = ["panicked", "may have missed"];
 
 fn fail_if_any(wrong: &[String]) -> Result<()> {
-    if wrong.is_empty() { Ok(()) } else { Err(Violation(wrong.join("\n")).into()) }
-}
-
-fn as_operator(call: Call) -> Call {
-    call.header("authorization", format!("Bearer {OPERATOR_TOKEN}"))
+    if wrong.is_empty() { Ok(()) } else { Err(violation(wrong.join("\n"))) }
 }
 
 fn expected(orders: u32) -> Ledger {

@@ -1,4 +1,4 @@
-//! The results of runs of the shop, by backend.
+//! The results of runs of the workload, by backend.
 
 use std::collections::BTreeMap;
 

@@ -1,26 +1,24 @@
-//! The clients of the shop and of the kiosk. They repeat each request until it is answered, and check each answer.
+//! The clients of the tills and of the kiosk. They repeat each request until it is answered, and check each answer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Duration;
 
 use anyhow::Result;
-use catga::host::Backoff;
-use catga_cli::client::{Answer, Call, Client};
+use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::{self, Gate, Worker, linearizable, violation};
 use fastrand::Rng;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::nodes::Nodes;
-use super::shop::records::Stage;
-use super::shop::{Ledgers, Place, Rate, is_cancelled};
 use super::soak::Load;
 use super::soak::kiosk::{Book, Sell, key_of};
-use super::{PATIENCE, Trial, Violation, Workload, wait_until};
+use super::tills::records::Stage;
+use super::tills::{Ledgers, Place, Rate, is_cancelled};
+use super::{PATIENCE, Trial, Workload};
+use crate::nodes::Nodes;
 
 /// The size of the note of an order.
 const NOTE_BYTES: usize = 4096;
@@ -32,7 +30,7 @@ const REPEAT_INTERVAL: u32 = 64;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Customers {
-    tasks: JoinSet<Result<(), Violation>>,
+    load: harness::Load<()>,
     progress: Arc<Progress>,
 }
 
@@ -41,26 +39,25 @@ struct Progress {
     /// The orders with lower numbers have begun.
     begun: AtomicU32,
     completed: AtomicU32,
-    is_closed: AtomicBool,
 }
 
 impl Customers {
     pub(super) fn start(plan: &Workload, nodes: &[SocketAddr]) -> Self {
-        let (mut tasks, progress) = (JoinSet::new(), Arc::<Progress>::default());
-        for number in 0..plan.clients {
-            let mut nodes = nodes.to_vec();
-            let first = number % nodes.len();
-            nodes.rotate_left(first);
-            let client = Client::new(nodes).timeout(REQUEST_TIMEOUT);
+        let Workload { trial, lie, .. } = *plan;
+        let progress = Arc::<Progress>::default();
+        let load = harness::Load::start(nodes, plan.clients, |Worker { client, gate, .. }| {
+            let client = client.timeout(REQUEST_TIMEOUT);
             let progress = Arc::clone(&progress);
-            match plan.trial {
-                Trial::Faults => tasks.spawn(shop(client, progress, plan.lie)),
-                Trial::Soak(soak) => {
-                    tasks.spawn(visit_kiosk(client, progress, soak.load, plan.lie))
+            async move {
+                match trial {
+                    Trial::Faults => visit_tills(client, &gate, &progress, lie).await,
+                    Trial::Soak(soak) => {
+                        visit_kiosk(client, &gate, &progress, soak.load, lie).await
+                    }
                 }
-            };
-        }
-        Self { tasks, progress }
+            }
+        });
+        Self { load, progress }
     }
 
     pub(super) fn completed(&self) -> u32 {
@@ -69,42 +66,45 @@ impl Customers {
 
     /// Fails if a customer has got a wrong answer, or none.
     pub(super) fn check(&mut self) -> Result<()> {
-        self.tasks.try_join_next().map_or(Ok(()), |ended| Ok(ended??))
+        self.load.check()
     }
 
     /// Waits until an order has completed that begins after this call.
     pub(super) async fn wait_for_new_order(&mut self, nodes: &mut Nodes) -> Result<()> {
         let begun = self.progress.begun.load(SeqCst);
-        wait_until(async || {
-            self.check()?;
-            nodes.processes.check_running()?;
-            Ok((self.completed() <= begun).then(|| "no new order has completed".to_owned()))
-        })
-        .await
+        PATIENCE
+            .wait_while(async || {
+                self.check()?;
+                nodes.processes.check_running()?;
+                Ok((self.completed() <= begun).then(|| "no new order has completed".to_owned()))
+            })
+            .await
     }
 
     /// Completes the orders that have begun, and returns their number.
-    pub(super) async fn finish(mut self) -> Result<u32> {
-        self.progress.is_closed.store(true, SeqCst);
-        while let Some(ended) = self.tasks.join_next().await {
-            ended??;
-        }
-        Ok(self.completed())
+    pub(super) async fn finish(self) -> Result<u32> {
+        self.load.finish().await?;
+        Ok(self.progress.completed.load(SeqCst))
     }
 }
 
-async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<(), Violation> {
+async fn visit_tills(
+    mut client: Client,
+    gate: &Gate,
+    progress: &Progress,
+    lie: bool,
+) -> Result<()> {
     let mut turns = interval(ORDER_INTERVAL);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     turns.tick().await;
-    while !progress.is_closed.load(SeqCst) {
+    while gate.is_open() {
         let order = progress.begun.fetch_add(1, SeqCst);
         place(&mut client, order).await?;
         rate(&mut client, order).await?;
         progress.completed.fetch_add(1, SeqCst);
         if lie && order == 0 {
             let again = Call::post("/ratings", &Rate { order }).keyed("again");
-            send(&mut client, &again, "the second rating").await?;
+            PATIENCE.send(&mut client, &again).await?;
         }
         match order % 8 {
             // Its steps may be forgotten, and its segment compacted.
@@ -115,7 +115,7 @@ async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<
             }
             1 => {
                 client.next_server();
-                check_ratings(&mut client, &progress).await?;
+                check_ratings(&mut client, progress).await?;
             }
             _ => {}
         }
@@ -126,11 +126,12 @@ async fn shop(mut client: Client, progress: Arc<Progress>, lie: bool) -> Result<
 
 async fn visit_kiosk(
     mut client: Client,
-    progress: Arc<Progress>,
+    gate: &Gate,
+    progress: &Progress,
     load: Load,
     lie: bool,
-) -> Result<(), Violation> {
-    while !progress.is_closed.load(SeqCst) {
+) -> Result<()> {
+    while gate.is_open() {
         let order = progress.begun.fetch_add(1, SeqCst);
         buy(&mut client, load, order).await?;
         progress.completed.fetch_add(1, SeqCst);
@@ -145,7 +146,7 @@ async fn visit_kiosk(
     Ok(())
 }
 
-async fn buy(client: &mut Client, load: Load, order: u32) -> Result<(), Violation> {
+async fn buy(client: &mut Client, load: Load, order: u32) -> Result<()> {
     let call = match load {
         Load::Orders => Call::post("/sales", &Sell { order }),
         Load::Sagas => Call::post("/bookings", &Book { order }),
@@ -153,7 +154,7 @@ async fn buy(client: &mut Client, load: Load, order: u32) -> Result<(), Violatio
     send_order(client, call, order, load.cancels(order)).await
 }
 
-async fn place(client: &mut Client, order: u32) -> Result<(), Violation> {
+async fn place(client: &mut Client, order: u32) -> Result<()> {
     let mut rng = Rng::with_seed(order.into());
     let note = std::iter::repeat_with(|| rng.alphanumeric()).take(NOTE_BYTES).collect();
     let call = Call::post("/orders", &Place { order, note });
@@ -161,62 +162,41 @@ async fn place(client: &mut Client, order: u32) -> Result<(), Violation> {
 }
 
 /// Sends `call` with the key of `order`, and checks the answer.
-async fn send_order(
-    client: &mut Client,
-    call: Call,
-    order: u32,
-    is_cancelled: bool,
-) -> Result<(), Violation> {
-    let answer = send(client, &call.keyed(key_of(order)), &format!("order {order}")).await?;
+async fn send_order(client: &mut Client, call: Call, order: u32, is_cancelled: bool) -> Result<()> {
+    let answer = PATIENCE.send(client, &call.keyed(key_of(order))).await?.answer;
     let is_right = if is_cancelled {
         answer.json::<Value>().is_some_and(|body| body["code"] == "order.cancelled")
     } else {
         answer.json() == Some(order)
     };
     if !is_right {
-        return Err(Violation(format!("order {order} has the answer {answer:?}")));
+        return Err(violation(format!("order {order} has the answer {answer:?}")));
     }
     Ok(())
 }
 
-async fn rate(client: &mut Client, order: u32) -> Result<(), Violation> {
+async fn rate(client: &mut Client, order: u32) -> Result<()> {
     let rate = Call::post("/ratings", &Rate { order }).keyed(format!("rating-{order}"));
-    match send(client, &rate, &format!("the rating of order {order}")).await? {
+    match PATIENCE.send(client, &rate).await?.answer {
         answer if answer.status.is_success() => Ok(()),
-        answer => Err(Violation(format!("the rating of order {order} has the answer {answer:?}"))),
+        answer => Err(violation(format!("the rating of order {order} has the answer {answer:?}"))),
     }
 }
 
 /// A linearizable read shows each rating that was acknowledged before it.
-async fn check_ratings(client: &mut Client, progress: &Progress) -> Result<(), Violation> {
+async fn check_ratings(client: &mut Client, progress: &Progress) -> Result<()> {
     let acknowledged = progress.completed.load(SeqCst);
     let Ledgers { view, table } = ledgers(client).await?;
     for (name, ledger) in [("view", view), ("table", table)] {
         let (shown, node) = (ledger.totals.stages[Stage::Rated as usize].orders, client.server());
         if shown < acknowledged {
             let what = format!("the {name} of {node} shows {shown} of {acknowledged} ratings");
-            return Err(Violation(what));
+            return Err(violation(what));
         }
     }
     Ok(())
 }
 
-pub(super) async fn ledgers(client: &mut Client) -> Result<Ledgers, Violation> {
-    read(client, &Call::get("/ledgers").header("catga-read", "linearizable")).await
-}
-
-/// Returns the reply to a call that must succeed.
-pub(super) async fn read<T: DeserializeOwned>(
-    client: &mut Client,
-    call: &Call,
-) -> Result<T, Violation> {
-    let answer = send(client, call, &format!("{call:?}")).await?;
-    let reply = answer.json().filter(|_| answer.status.is_success());
-    reply.ok_or_else(|| Violation(format!("{call:?} has the answer {answer:?}")))
-}
-
-async fn send(client: &mut Client, call: &Call, what: &str) -> Result<Answer, Violation> {
-    let backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
-    let answered = client.send_until_answered(call, PATIENCE, backoff).await;
-    answered.map(|it| it.answer).map_err(|error| Violation(format!("{what}: {error}")))
+pub(super) async fn ledgers(client: &mut Client) -> Result<Ledgers> {
+    PATIENCE.read(client, &linearizable(Call::get("/ledgers"))).await
 }

@@ -14,10 +14,10 @@ use futures_util::future::{try_join, try_join_all};
 use tokio::time::sleep;
 
 use super::customers::Customers;
-use super::nodes::{NODES, Nodes};
 use super::servers::Servers;
 use super::slow_disks::SlowDisks;
-use super::{Backend, Happened, Outcome, Workload, full_disks, lost_tails};
+use super::{Backend, Happened, NODES, Outcome, Workload, full_disks, lost_tails};
+use crate::nodes::Nodes;
 
 #[derive(Clone, Copy, PartialEq)]
 enum OfNodes {
@@ -230,9 +230,8 @@ impl Round {
             OfNodes::Pause => processes.try_for_each(catga_fleet::Server::pause)?,
             OfNodes::PowerCut => {
                 nodes.processes.kill(struck)?;
-                let disks = nodes.disks.as_mut().map_err(|why| Error::msg(why.clone()))?;
                 for number in struck {
-                    disks[*number].cut_power().map_err(Error::msg)?;
+                    nodes.disk(*number)?.cut_power().map_err(Error::msg)?;
                 }
             }
         }

@@ -10,9 +10,9 @@ use catga_fleet::ServerError;
 use catga_servers::Redis;
 use tokio::time::sleep;
 
+use super::PATIENCE;
 use super::customers::{Customers, ledgers};
-use super::nodes::Nodes;
-use super::wait_until;
+use crate::nodes::Nodes;
 
 /// What a node logs when it repairs the journal.
 const REPAIRS: &str = "the store has lost records: writing them again";
@@ -37,12 +37,13 @@ pub(super) async fn inject(
 }
 
 async fn wait_for_repair(nodes: &mut Nodes, before: u64) -> Result<()> {
-    wait_until(async || {
-        nodes.processes.check_running()?;
-        let has_begun = nodes.logged(REPAIRS).sum::<u64>() > before;
-        Ok((!has_begun).then(|| "no node has written the lost records again".to_owned()))
-    })
-    .await?;
+    PATIENCE
+        .wait_while(async || {
+            nodes.processes.check_running()?;
+            let has_begun = nodes.logged(REPAIRS).sum::<u64>() > before;
+            Ok((!has_begun).then(|| "no node has written the lost records again".to_owned()))
+        })
+        .await?;
     // A node that answers a linearizable read has compared the journal with all that it had read.
     for node in nodes.processes.addresses() {
         ledgers(&mut Client::new(vec![node])).await?;

@@ -1,4 +1,4 @@
-//! One process of the shop, or of the kiosk of a soak.
+//! One process of the tills, or of the kiosk of a soak.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,9 +6,9 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Cluster, DataDir, Environment, Limits, Mongo, Nats, Postgres, Redis, Servers};
 
-use super::shop::{self, Shop};
 use super::soak::heap::Heap;
 use super::soak::kiosk::{self, Kiosk};
+use super::tills::{self, Tills};
 use super::{Backend, Trial};
 
 /// The variable with the path of the bank's file.
@@ -40,12 +40,12 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
     let mut builder = Catga::builder().limits(limits);
     let routes = match trial {
         Trial::Faults => {
-            builder = builder.service(|wiring| Shop {
+            builder = builder.service(|wiring| Tills {
                 bank,
                 view: wiring.projection(),
                 table: wiring.table(),
             });
-            shop::routes()
+            tills::routes()
         }
         Trial::Soak(soak) => {
             builder = builder.service(|_| Heap::watch()).service(move |wiring| Kiosk {

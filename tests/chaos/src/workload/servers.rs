@@ -145,7 +145,7 @@ fn journal_leader(nats: &NatsCluster) -> Result<usize> {
         if let Some(leader) = nats.stream_leader(JOURNAL_STREAM) {
             return Ok(leader);
         }
-        ensure!(since.elapsed() < PATIENCE, "no server leads a stream {JOURNAL_STREAM}*");
+        ensure!(since.elapsed() < PATIENCE.limit(), "no server leads a stream {JOURNAL_STREAM}*");
         sleep(Duration::from_millis(100));
     }
 }

@@ -15,14 +15,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::linearizable;
 
 use self::growth::Growth;
 use self::sample::{Resource, Sample};
-use super::customers::{Customers, read};
-use super::nodes::{NODES, Nodes};
-use super::shop::is_cancelled;
-use super::shop::records::{Stage, Totals};
-use super::{Outcome, PATIENCE, Workload};
+use super::customers::Customers;
+use super::tills::is_cancelled;
+use super::tills::records::{Stage, Totals};
+use super::{NODES, Outcome, PATIENCE, Workload};
+use crate::nodes::Nodes;
 
 /// Even the shortest soak has a sample for each tenth of its course.
 const SAMPLES_MIN: usize = 10;
@@ -94,7 +95,7 @@ impl Soak {
                 let name = &node.options().node;
                 let pid = node.pid().with_context(|| format!("{name} does not run"))?;
                 let mut client = Client::new(vec![node.address()]);
-                let heap = read(&mut client, &Call::get("/heap")).await?;
+                let heap = PATIENCE.read(&mut client, &Call::get("/heap")).await?;
                 let sample = Sample::take(pid, &node.options().dir, heap, orders);
                 let sample = sample.with_context(|| format!("measure {name}"))?;
                 let used = sample.used.map(|used| used.to_string()).join(",");
@@ -126,10 +127,11 @@ impl Soak {
             expected.add(Stage::Opened, order);
             expected.add(end, order);
         }
-        let call = Call::get("/totals").header("catga-read", "linearizable");
+        let call = linearizable(Call::get("/totals"));
         let mut wrong = Vec::new();
         for node in nodes.processes.all() {
-            let found: Totals = read(&mut Client::new(vec![node.address()]), &call).await?;
+            let found: Totals =
+                PATIENCE.read(&mut Client::new(vec![node.address()]), &call).await?;
             if found != expected {
                 let name = &node.options().node;
                 wrong.push(format!("the view of {name} has {found:?} in place of {expected:?}"));
@@ -152,7 +154,7 @@ pub(super) async fn wait_until_forgotten(nodes: &Nodes, orders: u32) -> Result<u
             least_left = left;
             advanced_at = Instant::now();
         }
-        if left == 0 || advanced_at.elapsed() > PATIENCE {
+        if left == 0 || advanced_at.elapsed() > PATIENCE.limit() {
             return Ok(left);
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -166,7 +168,7 @@ async fn count_forgotten(nodes: &Nodes, orders: u32) -> Result<u32> {
     let mut unknown = 0..orders;
     while !unknown.is_empty() {
         let order = unknown.start.midpoint(unknown.end);
-        if read(&mut client, &Call::get(format!("/forgotten/{order}"))).await? {
+        if PATIENCE.read(&mut client, &Call::get(format!("/forgotten/{order}"))).await? {
             unknown.start = order + 1;
         } else {
             unknown.end = order;

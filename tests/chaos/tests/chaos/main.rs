@@ -147,8 +147,8 @@ fn run(line: &str, counts: &Path) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&said).into_owned())
 }
 
-/// Runs a small shop for a few seconds. Returns the exit code, the output, and what became of `counts`.
-fn shop(line: &str, counts: &Value) -> (Option<i32>, String, Value) {
+/// Runs a small workload for a few seconds. Returns the exit code, the output, and what became of `counts`.
+fn workload(line: &str, counts: &Value) -> (Option<i32>, String, Value) {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let commit = catga_check::current_commit();
     std::fs::write(&file, json!({&commit: counts}).to_string()).expect("written");
@@ -160,7 +160,8 @@ fn shop(line: &str, counts: &Value) -> (Option<i32>, String, Value) {
 #[test]
 fn workload_passes_its_audit_under_faults() {
     let before = json!({"faults": {"raft": {"runs": 2, "orders": 5}, "nats": {"runs": 7}}});
-    let (code, said, counts) = shop("--workload --segment-kib 32 --minutes 0.08 --seed 1", &before);
+    let (code, said, counts) =
+        workload("--workload --segment-kib 32 --minutes 0.08 --seed 1", &before);
     assert_eq!(code, Some(0), "{said}");
     assert!(["kills", "stops", "pauses"].iter().any(|row| count(&said, row) > 0), "{said}");
     let (raft, nats) = (&counts["faults"]["raft"], &counts["faults"]["nats"]);
@@ -187,7 +188,7 @@ fn workload_names_the_faults_that_it_leaves_out() {
 #[test]
 fn soaks_of_orders_and_of_sagas_pass() {
     for load in ["orders", "sagas"] {
-        let (code, said, counts) = shop(&format!("--soak {load} --orders 100"), &json!({}));
+        let (code, said, counts) = workload(&format!("--soak {load} --orders 100"), &json!({}));
         assert_eq!(code, Some(0), "{said}");
         assert!(count(&said, "orders") >= 100, "{said}");
         let rows = counts["soaks"]["raft"][0]["growth"].as_array().expect("rows");
@@ -198,7 +199,7 @@ fn soaks_of_orders_and_of_sagas_pass() {
 #[test]
 fn planted_leak_of_the_heap_fails_a_soak() {
     // So few orders show only a large leak.
-    let (code, said, _) = shop("--soak --orders 300 --leak 250000", &json!({}));
+    let (code, said, _) = workload("--soak --orders 300 --leak 250000", &json!({}));
     assert_eq!(code, Some(1), "{said}");
     for resource in ["memory", "heap"] {
         let leaks = |line: &str| line.contains(resource) && line.ends_with("LEAKS");
@@ -208,7 +209,7 @@ fn planted_leak_of_the_heap_fails_a_soak() {
 
 #[test]
 fn surplus_order_fails_the_audit_of_a_soak() {
-    let (code, said, _) = shop("--soak --minutes 0 --lie", &json!({}));
+    let (code, said, _) = workload("--soak --minutes 0 --lie", &json!({}));
     assert!(code == Some(1) && said.contains("the view of node3 has"), "{said}");
 }
 
@@ -237,7 +238,7 @@ fn wrong_options_are_explained_before_anything_runs() {
 
 #[test]
 fn doubled_command_fails_the_audit_of_the_workload() {
-    let (code, said, _) = shop("--workload --segment-kib 32 --minutes 0 --lie", &json!({}));
+    let (code, said, _) = workload("--workload --segment-kib 32 --minutes 0 --lie", &json!({}));
     assert_eq!(code, Some(1), "{said}");
     for wrong in ["the aggregates have", "the view of node1", "the table of node3"] {
         assert!(said.contains(wrong), "{said}");

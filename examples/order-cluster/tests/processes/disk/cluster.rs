@@ -3,15 +3,17 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use catga_crash_test::{Kill, KillTiming, Ledger, Plan, Target, audit, compare_nodes, run};
 use catga_fleet::Servers;
 use catga_fuzz::by_tier;
+use catga_testkit::Wait;
 use tempfile::TempDir;
 
 use super::frames::{Frames, flip};
 use crate::operator::{self, start_cluster};
+
+const WAIT: Wait = Wait::secs(30).every_ms(10);
 
 /// Starts three nodes, places orders, and shuts the nodes down.
 async fn stopped_cluster() -> (TempDir, Servers, Arc<Ledger>) {
@@ -53,11 +55,8 @@ async fn corrupt_history_of_a_follower_is_repaired_and_never_served() {
         servers.spawn().expect("the nodes start");
         servers.wait_until_ready().await.expect("the nodes are ready");
         let follower = &servers.all()[1];
-        let since = Instant::now();
-        while !follower.log_since_start().contains("repaired a history segment") {
-            assert!(since.elapsed() < Duration::from_secs(30), "{}", follower.log_since_start());
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let is_repaired = || follower.log_since_start().contains("repaired a history segment");
+        WAIT.until("the follower has repaired its history", is_repaired).await;
         assert!(
             follower.log_since_start().contains("is corrupt"),
             "{}",

@@ -1,4 +1,3 @@
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -112,19 +111,4 @@ pub(crate) fn startup_error<T: std::fmt::Debug>(started: Result<T, ServerError>)
         Err(ServerError::Exited { status, output, .. }) if !status.success() => output,
         other => panic!("the start must fail, but returned {other:?}"),
     }
-}
-
-/// Returns the contents of all files below `dir`.
-pub(crate) fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(dir).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        if path.is_dir() {
-            files.extend(self::files(&path));
-        } else {
-            let bytes = fs::read(&path).expect("a file");
-            files.insert(path, bytes);
-        }
-    }
-    files
 }

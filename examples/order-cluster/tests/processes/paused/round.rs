@@ -1,22 +1,22 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::AddAssign;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use catga::host::Backoff;
 use catga_cli::client::{Answer, Call, Client, RequestError};
-use catga_fleet::Servers;
+use catga_crash_test::harness::{Attempt, RecordedLoad, linearizable, order_call, orders_of};
+use catga_fleet::{Servers, Status as NodeStatus};
 use fastrand::Rng;
-use order_cluster::messages::{CreateOrder, CustomerOrders};
+use order_cluster::messages::CustomerOrders;
 use order_cluster::order::{Order, Status};
 use tokio::task::JoinSet;
+
+use crate::operator::{PATIENCE, wait_until};
 
 /// How many clients have a command under way at the leader when it is paused.
 const PENDING: usize = 8;
 /// The timeout of all steps but the pause.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = PATIENCE.limit();
 
 /// Counts how commands and reads ended at the paused leader.
 #[derive(Clone, Copy, Debug, Default)]
@@ -58,14 +58,6 @@ pub(crate) struct Round<'a> {
     customer: String,
 }
 
-/// A command with its response.
-struct Sent {
-    call: Call,
-    key: String,
-    took: Duration,
-    response: Result<Answer, RequestError>,
-}
-
 /// A request with the only valid answer.
 #[derive(Clone)]
 struct Probe {
@@ -99,8 +91,7 @@ impl<'a> Round<'a> {
         let mut elsewhere = Client::new(vec![other]);
         let old = order_in(&send_until_answered(&mut elsewhere, &self.create("old")).await, 201);
 
-        let stop = Arc::new(AtomicBool::new(false));
-        let pending = self.keep_ordering(paused, &stop);
+        let pending = self.keep_ordering(paused);
         tokio::time::sleep(Duration::from_millis(self.rng.u64(20..200))).await;
         let since = Instant::now();
         self.servers.server_mut(self.leader).pause().expect("the node is paused");
@@ -110,7 +101,7 @@ impl<'a> Round<'a> {
         let reads = send_all(paused, &probes);
         let duration = if self.is_long { 1_200..2_500 } else { 0..500 };
         tokio::time::sleep(Duration::from_millis(self.rng.u64(duration))).await;
-        stop.store(true, Ordering::Relaxed);
+        pending.close();
         let pause = since.elapsed();
         self.servers.server_mut(self.leader).resume().expect("the node is resumed");
 
@@ -124,8 +115,10 @@ impl<'a> Round<'a> {
                 _ => outcomes.reads_failed += 1,
             }
         }
-        let sent: Vec<Sent> = pending.join_all().await.into_iter().flatten().collect();
-        self.wait_until_deposed(term).await;
+        let sent = pending.finish().await.expect("the clients end");
+        // It may be elected again, in a later term.
+        let follows = |status: &NodeStatus| status.term >= term && status.leader_id.is_some();
+        wait_until(&self.servers.all()[self.leader], "it knows the new leader", follows).await;
         // As a follower it must return all current data.
         let mut deposed = Client::new(vec![paused]);
         for probe in &probes {
@@ -135,32 +128,18 @@ impl<'a> Round<'a> {
         outcomes
     }
 
-    fn create(&self, key: &str) -> Call {
-        create(&self.customer, key)
+    fn create(&self, name: &str) -> Call {
+        order_call(&format!("{}-{name}", self.customer), 1, &self.customer)
     }
 
-    /// Starts clients that place orders at the leader until `stop`, without retries.
-    fn keep_ordering(&self, at: SocketAddr, stop: &Arc<AtomicBool>) -> JoinSet<Vec<Sent>> {
-        let mut clients = JoinSet::new();
-        for client in 0..PENDING {
-            let stop = Arc::clone(stop);
-            let customer = self.customer.clone();
-            clients.spawn(async move {
-                let mut http = Client::new(vec![at]).timeout(TIMEOUT);
-                let mut sent = Vec::new();
-                while !stop.load(Ordering::Relaxed) {
-                    let key = format!("pending{client}-{}", sent.len());
-                    let call = create(&customer, &key);
-                    let since = Instant::now();
-                    // Half of the commands have a timeout that is shorter than a long pause.
-                    let wait = if client % 2 == 0 { "wait=1" } else { "wait=30" };
-                    let response = http.send(&call.clone().header("prefer", wait)).await;
-                    sent.push(Sent { call, key, took: since.elapsed(), response });
-                }
-                sent
-            });
-        }
-        clients
+    /// Starts clients that place orders at the leader, without retries.
+    fn keep_ordering(&self, at: SocketAddr) -> RecordedLoad {
+        let customer = self.customer.clone();
+        RecordedLoad::start(&[at], PENDING, Duration::ZERO, move |number| {
+            // Half of the commands have a timeout that is shorter than a long pause.
+            let wait = if number % 2 == 0 { "wait=1" } else { "wait=30" };
+            order_call(&format!("{customer}-{number}"), 1, &customer).header("prefer", wait)
+        })
     }
 
     /// Waits until another node is the leader. Returns its term.
@@ -192,7 +171,6 @@ impl<'a> Round<'a> {
         assert_eq!(old.status, Status::Cancelled);
         let token = cancelled.position.clone().expect("a session token");
         let get = |order: &Order| Call::get(format!("/orders/{}", order.order_id));
-        let linearizable = |call: Call| call.header("catga-read", "linearizable");
         let with_token = |call: Call| call.header("catga-position", token.clone());
         let list = Call::get(format!("/orders/customer/{}", self.customer));
         let probe = |what, call, expected| Probe { what, call, expected };
@@ -212,30 +190,17 @@ impl<'a> Round<'a> {
         ]
     }
 
-    /// Waits until the paused node knows a leader in `term` or a later one.
-    async fn wait_until_deposed(&self, term: u64) {
-        let since = Instant::now();
-        loop {
-            let status = self.servers.all()[self.leader].status().await;
-            // It may be elected again, in a later term.
-            if status.is_some_and(|status| status.term >= term && status.leader_id.is_some()) {
-                return;
-            }
-            assert!(since.elapsed() < TIMEOUT, "the paused node does not follow the new leader");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    }
-
     /// Repeats all commands at another node, and checks that their outcomes were correct.
     async fn check_commands(
         &self,
         elsewhere: &mut Client,
-        sent: Vec<Sent>,
+        attempts: Vec<Attempt>,
         pause: Duration,
         outcomes: &mut Outcomes,
     ) {
         let before = self.orders(elsewhere).await;
-        for Sent { call, key, took, response } in sent {
+        for Attempt { number, sent, ended, response } in attempts {
+            let key = format!("{}-{number}", self.customer);
             let first = match &response {
                 Ok(answer) if answer.status == 201 => Some(answer),
                 Ok(answer) => {
@@ -252,11 +217,11 @@ impl<'a> Round<'a> {
                 }
                 Err(why) => panic!("{key}: {why}"),
             };
-            if took >= pause {
+            if ended - sent >= pause {
                 outcomes.pending += 1;
                 outcomes.acknowledged += usize::from(first.is_some());
             }
-            let repeated = send_until_answered(elsewhere, &call).await;
+            let repeated = send_until_answered(elsewhere, &self.create(&number.to_string())).await;
             assert_eq!(repeated.status, 201, "{key}");
             if let Some(first) = first {
                 assert_eq!(repeated.body, first.body, "{key}");
@@ -270,11 +235,8 @@ impl<'a> Round<'a> {
 
     /// Returns the number of orders of each product in this round.
     async fn orders(&self, client: &mut Client) -> HashMap<String, usize> {
-        let call = Call::get(format!("/orders/customer/{}", self.customer));
-        let answer = send_until_answered(client, &call.header("catga-read", "linearizable")).await;
-        let all: CustomerOrders = answer.json().expect("orders");
         let mut times = HashMap::new();
-        for order in all.orders {
+        for order in orders_of(&self.customer, client, PATIENCE).await.expect("a list") {
             *times.entry(order.product_id).or_default() += 1;
         }
         times
@@ -310,17 +272,9 @@ fn send_all(at: SocketAddr, probes: &[Probe]) -> JoinSet<(Probe, Result<Answer, 
     responses
 }
 
-fn create(customer: &str, key: &str) -> Call {
-    let order =
-        CreateOrder { product_id: key.to_owned(), quantity: 1, customer_id: customer.to_owned() };
-    Call::post("/orders", &order).keyed(format!("{customer}-{key}"))
-}
-
 /// Repeats `call` until it is answered.
 async fn send_until_answered(client: &mut Client, call: &Call) -> Answer {
-    let backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(10));
-    let answered = client.send_until_answered(call, TIMEOUT, backoff).await;
-    answered.unwrap_or_else(|why| panic!("{call:?}: {why}")).answer
+    PATIENCE.send(client, call).await.expect("an answer").answer
 }
 
 fn order_in(answer: &Answer, status: u16) -> Order {

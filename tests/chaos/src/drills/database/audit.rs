@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use catga_crash_test::harness::Attempt;
 use serde_json::Value;
 
-use super::shop::{PLENTY, Row, Saga, Shop};
+use super::replicas::{PLENTY, Replicas, Row, Saga};
 use crate::drills::DrillReport;
-use crate::drills::clients::Request;
 
 /// Sends the command of each order again, under the key of its saga.
 const REPEAT: &str = "select count(*) from (
@@ -31,33 +31,33 @@ impl Disaster {
     }
 
     /// Returns true if the order was placed between the dump and the restore. The manual announces its loss.
-    fn has_undone(&self, request: &Request) -> bool {
+    fn has_undone(&self, request: &Attempt) -> bool {
         let is_dumped = self.dumped.iter().any(|row| row.number == request.number);
         !is_dumped && request.ended > self.dump_began && request.sent < self.restored
     }
 }
 
 pub(super) async fn run(
-    shop: &Shop,
+    replicas: &Replicas,
     disaster: &Disaster,
-    requests: &[Request],
+    requests: &[Attempt],
 ) -> Result<DrillReport> {
     let mut report = DrillReport::default();
-    let sagas = shop.wait_until_idle().await?;
-    let rows = shop.rows().await?;
+    let sagas = replicas.wait_until_idle().await?;
+    let rows = replicas.rows().await?;
     compare_answers(&mut report, disaster, requests, &rows);
     compare_sagas(&mut report, disaster, &rows, &sagas);
 
-    let repeated = shop.sql(REPEAT).await?;
+    let repeated = replicas.sql(REPEAT).await?;
     report.count("keys repeated", repeated.parse().context("read the number of keys")?);
-    let sagas_now = shop.wait_until_idle().await?;
-    let rows_now = shop.rows().await?;
+    let sagas_now = replicas.wait_until_idle().await?;
+    let rows_now = replicas.rows().await?;
     let new_sagas = sagas_now.iter().filter(|saga| !sagas.contains(saga));
     let new_rows = rows_now.iter().filter(|row| !rows.contains(row));
     let mut changed: Vec<_> = new_sagas.map(|saga| saga.key.clone()).collect();
     changed.extend(new_rows.map(|row| row.key.clone()));
     report.forbid("changed by their keys", &changed);
-    report.forbid("wrong totals", &wrong_totals(shop, &rows_now).await?);
+    report.forbid("wrong totals", &wrong_totals(replicas, &rows_now).await?);
     Ok(report)
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn run(
 fn compare_answers(
     report: &mut DrillReport,
     disaster: &Disaster,
-    requests: &[Request],
+    requests: &[Attempt],
     rows: &[Row],
 ) {
     let mut acknowledged = 0;
@@ -79,7 +79,7 @@ fn compare_answers(
         if found.len() > 1 {
             doubled.push(name.clone());
         }
-        let Some(answer) = &request.acknowledgement else { continue };
+        let Some(answer) = request.acknowledgement() else { continue };
         acknowledged += 1;
         let answer: Value = answer.json().unwrap_or_default();
         if found.iter().any(|row| answer["id"] == row.id) {
@@ -130,15 +130,15 @@ fn has_replied(saga: &Saga) -> bool {
 }
 
 /// A step that has run twice shows in the balance or in the stock.
-async fn wrong_totals(shop: &Shop, rows: &[Row]) -> Result<Vec<String>> {
+async fn wrong_totals(replicas: &Replicas, rows: &[Row]) -> Result<Vec<String>> {
     let pieces = |is_counted: fn(&Row) -> bool| -> i64 {
         rows.iter().filter(|row| is_counted(row)).map(|row| row.number as i64).sum()
     };
     let paid = pieces(Row::is_paid);
     // The dump may have the reservation of an open order.
     let reserved_max = paid + pieces(Row::is_open);
-    let balance = shop.sql("select cents from shop.accounts where customer = 'drill'").await?;
-    let stock = shop.sql("select stock from shop.products where name = 'drill'").await?;
+    let balance = replicas.sql("select cents from shop.accounts where customer = 'drill'").await?;
+    let stock = replicas.sql("select stock from shop.products where name = 'drill'").await?;
     let charged = PLENTY - balance.parse::<i64>().context("read the balance")?;
     let reserved = PLENTY - stock.parse::<i64>().context("read the stock")?;
 

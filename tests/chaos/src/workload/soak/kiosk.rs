@@ -1,4 +1,4 @@
-//! The service of a soak. Its orders are much lighter than those of the shop, so that millions take minutes.
+//! The service of a soak. Its orders are much lighter than those of the tills, so that millions take minutes.
 //!
 //! Each order ends one [`Ticket`], as shipped or as cancelled. A lost order changes the [`Sales`], and a doubled one
 //! fails, since its ticket has ended.
@@ -13,19 +13,19 @@ use catga::{NodeHandle, StreamName};
 
 use super::heap::GetHeapBytes;
 use super::{Load, Soak};
-use crate::workload::shop::records::{Stage, Totals};
-use crate::workload::shop::{ShopError, is_cancelled};
+use crate::workload::tills::records::{Stage, Totals};
+use crate::workload::tills::{OrderError, is_cancelled};
 
 /// An order that is one transaction. Answers with the number of the order.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "kiosk.sell", reply = u32, error = ShopError)]
+#[command(name = "kiosk.sell", reply = u32, error = OrderError)]
 pub(crate) struct Sell {
     pub(crate) order: u32,
 }
 
 /// An order that is a saga. Answers with the number of the order, unless it [is cancelled](is_cancelled).
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "kiosk.book", reply = u32, error = ShopError)]
+#[command(name = "kiosk.book", reply = u32, error = OrderError)]
 pub(crate) struct Book {
     pub(crate) order: u32,
 }
@@ -93,17 +93,17 @@ pub(crate) struct Kiosk {
 
 #[service]
 impl Kiosk {
-    async fn book(&self, Book { order }: Book, saga: &Saga) -> Answer<u32, ShopError> {
-        let charge = || async { Answer::<(), ShopError>::Ok(()) };
+    async fn book(&self, Book { order }: Book, saga: &Saga) -> Answer<u32, OrderError> {
+        let charge = || async { Answer::<(), OrderError>::Ok(()) };
         saga.run("charge", charge).compensate(Refund { order }).await?;
         saga.sleep(Duration::from_millis(1)).await;
         if is_cancelled(order) {
-            return Err(ShopError::Cancelled.into());
+            return Err(OrderError::Cancelled.into());
         }
         saga.send(Sell { order }).await
     }
 
-    async fn sell(&self, Sell { order }: Sell, tx: &mut Tx) -> Answer<u32, ShopError> {
+    async fn sell(&self, Sell { order }: Sell, tx: &mut Tx) -> Answer<u32, OrderError> {
         self.close_ticket(tx, order, Stage::Shipped).await?;
         Ok(order)
     }

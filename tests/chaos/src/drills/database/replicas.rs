@@ -5,16 +5,15 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
 use catga_cli::client::{Call, Client};
+use catga_crash_test::harness::{OPERATOR_TOKEN, as_operator};
 use catga_fleet::{Server, ServerOptions, Servers};
 use catga_servers::{POSTGRES, Port, Postgres};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
-use crate::cluster::OPERATOR_TOKEN;
-use crate::drills::clients::demand;
 use crate::drills::tool::Tool;
-use crate::drills::{DATA, deviation, wait_until};
+use crate::drills::{DATA, PATIENCE};
 
 const REPLICAS: usize = 2;
 
@@ -58,9 +57,9 @@ pub(super) struct Saga {
     pub(super) outcome: Option<String>,
 }
 
-pub(super) struct Shop {
+pub(super) struct Replicas {
     /// Declared first, so that they end before their database.
-    pub(super) replicas: Servers,
+    pub(super) processes: Servers,
     operator: Tool,
     psql: Tool,
     pg_dump: Tool,
@@ -69,24 +68,24 @@ pub(super) struct Shop {
     _ports: Vec<Port>,
 }
 
-impl Shop {
+impl Replicas {
     pub(super) async fn start(program: &Path, dir: &Path) -> Result<Self> {
         let postgres = Postgres::start(&[])?;
         let token = ("ADMIN_TOKEN", OPERATOR_TOKEN.to_owned());
-        let mut replicas = Vec::new();
+        let mut processes = Vec::new();
         let mut ports = Vec::new();
         for mut options in ServerOptions::cluster_of(REPLICAS, program, &dir.join(DATA)) {
             options.log = dir.join(format!("{}.log", options.node));
             options.arguments = Some(Vec::new());
             options.variables = vec![token.clone(), ("DATABASE_URL", postgres.url())];
             let port = Port::reserve()?;
-            replicas.push(Server::standalone(options, port.number()));
+            processes.push(Server::standalone(options, port.number()));
             ports.push(port);
         }
         let programs = POSTGRES.directory()?;
         let tool = |name: &str| Tool::new(&programs.join(name), dir, Vec::new());
-        let mut shop = Self {
-            replicas: Servers::from_vec(replicas),
+        let mut replicas = Self {
+            processes: Servers::from_vec(processes),
             operator: Tool::new(program, dir, vec![token]),
             psql: tool("psql"),
             pg_dump: tool("pg_dump"),
@@ -94,20 +93,21 @@ impl Shop {
             postgres,
             _ports: ports,
         };
-        for replica in shop.replicas.all_mut() {
+        for replica in replicas.processes.all_mut() {
             start_replica(replica).await?;
         }
-        shop.sql(&format!(
-            "insert into shop.products (name, cents, stock) values ('drill', 1, {PLENTY});
+        replicas
+            .sql(&format!(
+                "insert into shop.products (name, cents, stock) values ('drill', 1, {PLENTY});
              insert into shop.accounts (customer, cents) values ('drill', {PLENTY})"
-        ))
-        .await?;
-        Ok(shop)
+            ))
+            .await?;
+        Ok(replicas)
     }
 
     /// Stops a replica, and starts it with an empty data directory.
     pub(super) async fn replace_replica(&mut self, index: usize) -> Result<()> {
-        let replica = self.replicas.server_mut(index);
+        let replica = self.processes.server_mut(index);
         replica.stop().await?;
         let dir = &replica.options().dir;
         fs::remove_dir_all(dir).with_context(|| format!("remove {}", dir.display()))?;
@@ -158,7 +158,7 @@ impl Shop {
     }
 
     fn at(&self, index: usize) -> String {
-        format!("{}/flows", self.replicas.all()[index].address())
+        format!("{}/flows", self.processes.all()[index].address())
     }
 
     /// Runs `statements` in one transaction. Returns the values of the result.
@@ -183,25 +183,26 @@ impl Shop {
     /// Waits until no order is a row, a send or an open saga, and all replicas list the same sagas. Returns those.
     pub(super) async fn wait_until_idle(&self) -> Result<Vec<Saga>> {
         // An order passes through these three in this order, so none slips between two of the checks.
-        wait_until("the inbox is empty, and all sagas have ended", async || {
-            if self.sql("select count(*) from catga.commands").await? != "0" {
-                return Ok(None);
-            }
-            for index in 0..REPLICAS {
-                // A saga whose row the restore has taken fails, and repeats its compensations as sends a day later.
-                let sends = self.page::<Value>(index, "sends?limit=1000").await?.items;
-                if sends.iter().any(|send| send["command"] == "order.fulfil") {
+        PATIENCE
+            .until("the inbox is empty, and all sagas have ended", async || {
+                if self.sql("select count(*) from catga.commands").await? != "0" {
                     return Ok(None);
                 }
-                if !self.page::<IgnoredAny>(index, "sagas?limit=1").await?.items.is_empty() {
-                    return Ok(None);
+                for index in 0..REPLICAS {
+                    // A saga whose row the restore has taken fails, and repeats its compensations as sends a day later.
+                    let sends = self.page::<Value>(index, "sends?limit=1000").await?.items;
+                    if sends.iter().any(|send| send["command"] == "order.fulfil") {
+                        return Ok(None);
+                    }
+                    if !self.page::<IgnoredAny>(index, "sagas?limit=1").await?.items.is_empty() {
+                        return Ok(None);
+                    }
                 }
-            }
-            let sagas = self.ended_sagas(0).await?;
-            let are_equal = sagas == self.ended_sagas(1).await?;
-            Ok(are_equal.then_some(sagas))
-        })
-        .await
+                let sagas = self.ended_sagas(0).await?;
+                let are_equal = sagas == self.ended_sagas(1).await?;
+                Ok(are_equal.then_some(sagas))
+            })
+            .await
     }
 
     /// Returns the ended sagas of a replica, sorted by key.
@@ -220,11 +221,8 @@ impl Shop {
     }
 
     async fn page<T: DeserializeOwned>(&self, index: usize, path: &str) -> Result<Page<T>> {
-        let mut client = Client::new(vec![self.replicas.all()[index].address()]);
-        let call = Call::get(format!("/flows/cluster/{path}"));
-        let call = call.header("authorization", format!("Bearer {OPERATOR_TOKEN}"));
-        let answer = demand(&mut client, &call).await?;
-        answer.json().ok_or_else(|| deviation(format!("{path} returns no list: {answer:?}")))
+        let mut client = Client::new(vec![self.processes.all()[index].address()]);
+        PATIENCE.read(&mut client, &as_operator(Call::get(format!("/flows/cluster/{path}")))).await
     }
 }
 
@@ -238,11 +236,12 @@ async fn start_replica(replica: &mut Server) -> Result<()> {
     replica.spawn()?;
     let mut client = Client::new(vec![replica.address()]);
     let probe = Call::get("/health");
-    wait_until("a replica serves", async || {
-        replica.check_running()?;
-        Ok(client.send(&probe).await.is_ok_and(|answer| answer.body == "ok").then_some(()))
-    })
-    .await
+    PATIENCE
+        .until("a replica serves", async || {
+            replica.check_running()?;
+            Ok(client.send(&probe).await.is_ok_and(|answer| answer.body == "ok").then_some(()))
+        })
+        .await
 }
 
 /// Runs a command of PostgreSQL whose failure says nothing about the product.

@@ -30,7 +30,7 @@ pub(super) fn is_cancelled(order: u32) -> bool {
 
 /// Answers with the number of the order.
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "order.place", reply = u32, error = ShopError)]
+#[command(name = "order.place", reply = u32, error = OrderError)]
 pub(super) struct Place {
     pub(super) order: u32,
     /// Takes space until it is forgotten.
@@ -38,20 +38,20 @@ pub(super) struct Place {
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "order.open", error = ShopError)]
+#[command(name = "order.open", error = OrderError)]
 struct Open {
     order: u32,
     note: String,
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "order.ship", error = ShopError)]
+#[command(name = "order.ship", error = OrderError)]
 struct Ship {
     order: u32,
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "order.close", error = ShopError)]
+#[command(name = "order.close", error = OrderError)]
 struct Close {
     order: u32,
     stage: Stage,
@@ -76,7 +76,7 @@ pub(super) struct Rate {
 pub(super) struct SumTills {}
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "shop.ledgers", reply = Ledgers)]
+#[query(name = "tills.ledgers", reply = Ledgers)]
 struct GetLedgers {}
 
 /// The same fold, by the projection and by the table.
@@ -87,7 +87,7 @@ pub(super) struct Ledgers {
 }
 
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum ShopError {
+pub(crate) enum OrderError {
     #[error("the order was cancelled")]
     #[rejection(code = "order.cancelled")]
     Cancelled,
@@ -96,7 +96,7 @@ pub(crate) enum ShopError {
     Missing,
 }
 
-pub(super) struct Shop {
+pub(super) struct Tills {
     /// The external system: a file to which all nodes append `charge` or `refund`, the order and the payment.
     pub(super) bank: PathBuf,
     pub(super) view: View<Ledger>,
@@ -104,27 +104,28 @@ pub(super) struct Shop {
 }
 
 #[service]
-impl Shop {
-    async fn place(&self, Place { order, note }: Place, saga: &Saga) -> Answer<u32, ShopError> {
+impl Tills {
+    async fn place(&self, Place { order, note }: Place, saga: &Saga) -> Answer<u32, OrderError> {
         let payment = saga.id("payment");
-        let charge = || async { Answer::<(), ShopError>::Ok(self.book("charge", order, payment)?) };
+        let charge =
+            || async { Answer::<(), OrderError>::Ok(self.book("charge", order, payment)?) };
         saga.run("charge", charge).compensate(Refund { order, payment }).await?;
         let cancel = Close { order, stage: Stage::Cancelled };
         saga.send(Open { order, note }).compensate(cancel).await?;
         saga.next::<Paid>(&order).await?;
         if is_cancelled(order) {
-            return Err(ShopError::Cancelled.into());
+            return Err(OrderError::Cancelled.into());
         }
         saga.send(Ship { order }).await?;
         Ok(order)
     }
 
-    async fn ship(&self, Ship { order }: Ship, saga: &Saga) -> Answer<(), ShopError> {
+    async fn ship(&self, Ship { order }: Ship, saga: &Saga) -> Answer<(), OrderError> {
         saga.sleep(Duration::from_millis(50)).await;
         saga.send(Close { order, stage: Stage::Shipped }).await
     }
 
-    async fn open(&self, Open { order, note }: Open, tx: &mut Tx) -> Answer<(), ShopError> {
+    async fn open(&self, Open { order, note }: Open, tx: &mut Tx) -> Answer<(), OrderError> {
         tx.append(Opened { order, note });
         Ok(count(tx, Stage::Opened, order).await?)
     }
@@ -135,8 +136,8 @@ impl Shop {
         count(tx, Stage::Paid, event.order).await
     }
 
-    async fn close(&self, Close { order, stage }: Close, tx: &mut Tx) -> Answer<(), ShopError> {
-        tx.load::<Order>(&order).await?.ok_or(ShopError::Missing)?.end(Closed { order });
+    async fn close(&self, Close { order, stage }: Close, tx: &mut Tx) -> Answer<(), OrderError> {
+        tx.load::<Order>(&order).await?.ok_or(OrderError::Missing)?.end(Closed { order });
         Ok(count(tx, stage, order).await?)
     }
 
@@ -164,7 +165,7 @@ impl Shop {
     }
 }
 
-impl Shop {
+impl Tills {
     fn book(&self, what: &str, order: u32, payment: Uuid) -> Result<(), Fault> {
         let line = format!("{what} {order} {payment}\n");
         let bank = OpenOptions::new().create(true).append(true).open(&self.bank);

@@ -1,4 +1,4 @@
-//! The events of the shop, and their folds: two aggregates, a projection and a table.
+//! The events of the tills, and their folds: two aggregates, a projection and a table.
 
 use std::collections::BTreeSet;
 
