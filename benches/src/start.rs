@@ -1,6 +1,5 @@
 //! Startup time, idle resources, program size and build time of a single-process node.
 
-#[path = "../../xtask/src/budget/code_size.rs"]
 mod code_size;
 #[cfg(feature = "backends")]
 pub(crate) mod function;

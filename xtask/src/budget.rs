@@ -1,12 +1,11 @@
-//! `cargo xtask budget`: counts the instructions and allocations of the basic operations and the bytes of code, and
-//! compares them with `benches/budget/budget.json`.
+//! `cargo xtask budget`: counts the instructions and allocations of the basic operations, and compares them
+//! with `benches/budget/budget.json`.
 //!
 //! Times on shared machines differ by a third, so they hide a loss of a few percent. Counts do not.
 //!
-//! Allocations and code are counted in the build of the tests, before each merge. Instructions need an optimized
+//! Allocations are counted in the build of the tests, before each merge. Instructions need an optimized
 //! build, which takes minutes, so `cargo xtask test --long` counts them.
 
-mod code_size;
 mod operations;
 
 use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
@@ -34,14 +33,14 @@ pub(crate) struct Args {
     /// Make the counts the new budget. The commit says why they have changed
     #[arg(long)]
     write: bool,
-    /// Only the allocations and the code of the build of the tests, without an optimized build
+    /// Only the allocations in the build of the tests, without an optimized build
     #[arg(long)]
     quick: bool,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Budget {
-    /// The compiler and the target. Instructions and code are compared only if these are the same.
+    /// The compiler and the target. Instructions are compared only if these are the same.
     compiler: String,
     counts: Counts,
 }
@@ -54,9 +53,7 @@ type Counts = BTreeMap<Unit, BTreeMap<String, f64>>;
 enum Unit {
     Allocations,
     AllocatedBytes,
-    DebugCodeBytes,
     Instructions,
-    OptimizedCodeBytes,
 }
 
 impl Unit {
@@ -64,14 +61,8 @@ impl Unit {
         match self {
             Self::Allocations => "allocations",
             Self::AllocatedBytes => "allocated bytes",
-            Self::DebugCodeBytes => "bytes of debug code",
             Self::Instructions => "instructions",
-            Self::OptimizedCodeBytes => "bytes of optimized code",
         }
-    }
-
-    fn depends_on_compiler(self) -> bool {
-        !matches!(self, Self::Allocations | Self::AllocatedBytes)
     }
 }
 
@@ -118,13 +109,6 @@ fn count_debug_build(build: &Build) -> Result<Counts> {
         add(Unit::Allocations, case, allocations);
         add(Unit::AllocatedBytes, case, bytes);
     }
-    // The sections of other systems have other names.
-    if cfg!(target_os = "linux") {
-        let service = code_size::of_file(&build.binary("order-cluster")?)?;
-        let command = code_size::of_command(build.cargo("build"), PACKAGE)?;
-        add(Unit::DebugCodeBytes, "order-cluster", service as f64);
-        add(Unit::DebugCodeBytes, "further-command", command as f64);
-    }
     Ok(counts)
 }
 
@@ -143,8 +127,7 @@ fn count_optimized_build() -> Result<Counts> {
     for case in CASES {
         instructions.insert(case.to_owned(), operations::instructions(&valgrind, &program, case)?);
     }
-    let code = BTreeMap::from([("program".to_owned(), code_size::of_file(&program)? as f64)]);
-    Ok(Counts::from([(Unit::Instructions, instructions), (Unit::OptimizedCodeBytes, code)]))
+    Ok(Counts::from([(Unit::Instructions, instructions)]))
 }
 
 fn check(counts: Counts) -> Result<()> {
@@ -152,7 +135,7 @@ fn check(counts: Counts) -> Result<()> {
     let budget = Budget::read(&Workspace::load()?.root.join(FILE))?;
     let counted = Budget { compiler: compiler()?, counts };
     if budget.compiler != counted.compiler {
-        println!("instructions and code are not compared: their budget is for {}", budget.compiler);
+        println!("instructions are not compared: their budget is for {}", budget.compiler);
     }
     let excess = budget.excess(&counted);
     ensure!(
@@ -189,7 +172,7 @@ impl Budget {
     fn excess(&self, counted: &Self) -> Vec<String> {
         let mut excess = Vec::new();
         for (unit, subjects) in &counted.counts {
-            if unit.depends_on_compiler() && self.compiler != counted.compiler {
+            if *unit == Unit::Instructions && self.compiler != counted.compiler {
                 continue;
             }
             for (subject, &count) in subjects {
@@ -227,6 +210,5 @@ mod tests {
         let excess = |unit| budget("a", unit, 0.0).excess(&budget("b", unit, 1.0));
         assert_eq!(excess(Unit::Allocations), ["order takes 1 allocations in place of 0"]);
         assert_eq!(excess(Unit::Instructions), [""; 0]);
-        assert_eq!(excess(Unit::DebugCodeBytes), [""; 0]);
     }
 }

@@ -36,7 +36,7 @@ enum Xtask {
     Tidy,
     /// Run a benchmark in release mode, print its table, and write target/bench/NAME.json
     Bench(bench::Args),
-    /// Count instructions, allocations and bytes of code, and compare them with their budget
+    /// Count instructions and allocations, and compare them with their budget
     Budget(budget::Args),
     /// Simulate nodes with many seeds, under power cuts, crashes, partitions and disk faults
     Sim(sim::Args),

@@ -53,9 +53,9 @@ fn write(dir: &Path) -> Result<()> {
     Ok(fs::write(dir.join("Cargo.toml"), manifest.replace("{{catga}}", &clone.to_string_lossy()))?)
 }
 
-/// Counts as the budget does, but with the features and the profile of the program.
+/// Counts the code of a further command, with the features and the profile of the program.
 fn code_of_command(dir: &Path) -> Result<u64> {
-    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("budget/examples"), dir)?;
+    copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join("examples"), dir)?;
     let manifest = fs::read_to_string(dir.join("Cargo.toml"))?;
     // Examples get the features of these dependencies, so cargo would build most crates again.
     let mut manifest = manifest.replace("[dev-dependencies]", "[package.metadata.unused]");

@@ -101,7 +101,7 @@ pub(super) struct Dependencies {
 }
 
 impl Build {
-    /// Returns the build of CI. Clippy simplifies less than rustc, so a budget of its code holds for both.
+    /// Returns the build of CI.
     pub(crate) fn with_clippy() -> Result<Self> {
         let has_tools = catga_servers::install_build_tools().is_ok();
         let scope = if has_tools { Scope::Workspace } else { Scope::WithoutKafka };

@@ -1,4 +1,4 @@
-//! Counts bytes of machine code. The benchmark `start` includes this file too.
+//! Counts bytes of machine code.
 
 use std::{
     path::Path,
@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-/// The libraries in `benches/budget/examples`.
+/// The libraries in `benches/examples`.
 pub(super) const LIBRARIES: [&str; 2] = ["one_command", "five_commands"];
 
 const FURTHER_COMMANDS: u64 = 4;
@@ -30,13 +30,14 @@ pub(super) fn of_command(mut build: Command, package: &str) -> Result<u64> {
         let file = artifact["filenames"][0].as_str();
         of_file(Path::new(file.with_context(|| format!("cargo has not built {name}"))?))
     });
-    let (one, five) = (one?, five?);
+    let one = one?;
+    let five = five?;
     ensure!(five > one, "further commands add no code: {one} and {five} bytes");
     Ok((five - one) / FURTHER_COMMANDS)
 }
 
 /// The code in a program or a library. `size` is part of binutils, which the linker needs too.
-pub(super) fn of_file(file: &Path) -> Result<u64> {
+fn of_file(file: &Path) -> Result<u64> {
     let bytes = text_bytes(&output(Command::new("size").arg("-A").arg(file))?);
     ensure!(bytes > 0, "`size` finds no code in {}", file.display());
     Ok(bytes)
