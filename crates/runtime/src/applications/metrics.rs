@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use super::Applications;
-use crate::base::metrics::{Family, Metrics};
+use crate::base::metrics::{Family, Metrics, labels, raise_counter, set_gauge};
 use crate::calls::CallCounts;
 
 /// The families of metrics. Each has the label `application`, which names the callee or the caller.
@@ -61,11 +61,11 @@ impl ApplicationMetrics {
             let mut totals = CallTotals::default();
             totals.add(&link.counts);
             totals.publish(&self.import_calls, name);
-            self.import_down.set(&label, link.is_down().into());
-            self.import_postponed.raise_to(&label, link.gate.postponed.get());
+            set_gauge(&self.import_down, &label, link.is_down().into());
+            raise_counter(&self.import_postponed, &label, link.gate.postponed.get());
             if let Some(copier) = &import.copy {
                 let lag_ms = copier.lag_ms.load(Ordering::Relaxed);
-                self.import_lag.get_or_create(&label).set(lag_ms as f64 / 1e3);
+                self.import_lag.get_or_create(&labels(&label)).set(lag_ms as f64 / 1e3);
             }
         }
 
@@ -89,7 +89,15 @@ impl CallTotals {
 
     /// Raises the counters of `application` in `family` to these totals.
     fn publish(&self, family: &Family<Counter>, application: &str) {
-        family.raise_to(&[("application", application), ("outcome", "answered")], self.answered);
-        family.raise_to(&[("application", application), ("outcome", "faulted")], self.faulted);
+        raise_counter(
+            family,
+            &[("application", application), ("outcome", "answered")],
+            self.answered,
+        );
+        raise_counter(
+            family,
+            &[("application", application), ("outcome", "faulted")],
+            self.faulted,
+        );
     }
 }

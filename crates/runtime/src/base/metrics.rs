@@ -1,11 +1,9 @@
 //! The Prometheus metrics of a node: their registry, and the metrics of each durable handler (one with a `Tx`).
 //!
-//! Other parts of the node add their metrics to [`Metrics`], which writes them all as one page of text. The child
-//! module [`family`] has the type for a metric with labels.
-
-mod family;
+//! Other parts of the node add their metrics to [`Metrics`], which writes them all as one page of text.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::Context;
@@ -14,13 +12,23 @@ use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family;
+use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
-pub(crate) use self::family::Family;
 use crate::base::telemetry::{
     CommandObserver, CommandOrigin, CommandResult, SlowCommands, Stopwatch, TelemetryMetrics,
 };
+
+/// One metric for each set of labels, such as one counter for each subscriber.
+pub(crate) type Family<M> = family::Family<Labels, M>;
+
+/// A [`Family`] whose only label has constant values, so that a lookup does not allocate.
+pub(crate) type FixedFamily<M> = family::Family<[(&'static str, &'static str); 1], M>;
+
+/// The names and values of labels.
+pub(crate) type Labels = Vec<(&'static str, String)>;
 
 /// The metrics of a node. Each node has its own registry, since a process may run several nodes.
 pub(crate) struct Metrics {
@@ -60,7 +68,9 @@ impl Metrics {
         registry.register("commands", "Durable commands answered", commands.clone());
 
         // The buckets range from 50 µs, for an answer from memory, to 13 s, which is past the usual deadline.
-        let durations = Family::new(|| Histogram::new(exponential_buckets(50e-6, 2.0, 19)));
+        let durations = Family::<Histogram>::new_with_constructor(|| {
+            Histogram::new(exponential_buckets(50e-6, 2.0, 19))
+        });
         let help = "Time from the call to the answer of a durable command";
         registry.register_with_unit("command_duration", help, Unit::Seconds, durations.clone());
 
@@ -75,13 +85,14 @@ impl Metrics {
     /// Returns the metrics of the handler of `message`, and creates them on first use.
     pub(crate) fn handler(&self, message: &'static str) -> HandlerMetrics {
         let label = ("message", message);
-        let count = |outcome| self.commands.get_or_create(&[label, ("outcome", outcome)]);
+        let count =
+            |outcome| self.commands.get_or_create_owned(&labels(&[label, ("outcome", outcome)]));
         HandlerMetrics {
             done: count("done"),
             rejected: count("refused"),
             failed: count("failed"),
-            reruns: self.reruns.get_or_create(&[label]),
-            duration: self.durations.get_or_create(&[label]),
+            reruns: self.reruns.get_or_create_owned(&labels(&[label])),
+            duration: self.durations.get_or_create_owned(&labels(&[label])),
             slow_threshold: SlowCommands::threshold(self.telemetry.tracer.as_deref()),
             texts: self.telemetry.texts,
             observer: self.telemetry.observer(message),
@@ -143,6 +154,20 @@ impl HandlerMetrics {
         };
         self.duration.observe(took.as_secs_f64());
     }
+}
+
+/// The key of a metric in a [`Family`].
+pub(crate) fn labels(pairs: &[(&'static str, &str)]) -> Labels {
+    pairs.iter().map(|(name, value)| (*name, (*value).to_owned())).collect()
+}
+
+pub(crate) fn set_gauge(family: &Family<Gauge>, pairs: &[(&'static str, &str)], value: u64) {
+    family.get_or_create(&labels(pairs)).set(gauge_value(value));
+}
+
+/// Sets a counter to `count`, a total that another component keeps. The counter never decreases.
+pub(crate) fn raise_counter(family: &Family<Counter>, pairs: &[(&'static str, &str)], count: u64) {
+    family.get_or_create(&labels(pairs)).inner().fetch_max(count, Ordering::Relaxed);
 }
 
 /// Converts `value` to the signed number that a gauge holds. A value that is too large becomes the maximum.

@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
-use crate::base::metrics::Family;
+use crate::base::metrics::{Family, labels};
 
 /// A predicate that is true for the events that a reader wants.
 pub(crate) type Wants<'a> = &'a (dyn Fn(&RecordedEvent) -> bool + Sync);
@@ -53,7 +53,7 @@ impl Misses {
     /// Reports that `saga` began to wait for an event of `stream` after earlier events of the stream were forgotten.
     /// The awaited event may have been among them.
     pub(crate) fn report_saga(&self, node: &NodeContext, saga: &str, stream: &StreamName) {
-        self.0.get_or_create(&[("kind", "saga"), ("name", "")]).inc();
+        self.0.get_or_create(&labels(&[("kind", "saga"), ("name", "")])).inc();
         let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
                     check the saga, and choose a longer `ended`";
         tracing::warn!(saga, %stream, "the saga {what}");
@@ -167,7 +167,7 @@ impl MissCheck {
         if has_missed {
             self.expects_all = Some(false);
             let Self { kind, name, .. } = *self;
-            self.misses.0.get_or_create(&[("kind", kind), ("name", name)]).inc();
+            self.misses.0.get_or_create(&labels(&[("kind", kind), ("name", name)])).inc();
             tracing::warn!(kind,
                 name,
                 stream = stream.map(StreamName::as_str),

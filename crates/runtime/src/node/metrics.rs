@@ -13,7 +13,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use crate::applications::ApplicationMetrics;
-use crate::base::metrics::{Family, Metrics, gauge_value};
+use crate::base::metrics::{Family, FixedFamily, Metrics, gauge_value, raise_counter, set_gauge};
 use crate::base::supervisor::WorkMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
 use crate::node::health::memory::ProcessMemory;
@@ -41,7 +41,7 @@ pub(crate) struct Gauges {
     subscriber_parked: Family<Gauge>,
     held: Family<Gauge>,
     held_most: Family<Gauge>,
-    processor: Family<Counter<f64, AtomicU64>>,
+    processor: FixedFamily<Counter<f64, AtomicU64>>,
     /// The bounded tables that were added by [`Node::register_table`].
     external_tables: Mutex<Vec<ExternalTable>>,
 
@@ -174,25 +174,29 @@ impl Gauges {
     fn update_views(&self, node: &Node) {
         for projection in node.projections() {
             let labels = &[("name", projection.name)];
-            self.projection_behind.set(labels, projection.behind);
+            set_gauge(&self.projection_behind, labels, projection.behind);
             if let Some(offset) = projection.checkpointed {
-                self.projection_checkpointed.set(labels, offset.0);
+                set_gauge(&self.projection_checkpointed, labels, offset.0);
             }
         }
 
         for (name, bytes) in node.0.projections.sizes() {
-            self.view_size.set(&[("kind", "projection"), ("name", name)], bytes);
+            set_gauge(&self.view_size, &[("kind", "projection"), ("name", name)], bytes);
         }
         for indexer in &node.0.indexers.0 {
-            self.view_size.set(&[("kind", "indexes"), ("name", indexer.name())], indexer.bytes());
+            set_gauge(
+                &self.view_size,
+                &[("kind", "indexes"), ("name", indexer.name())],
+                indexer.bytes(),
+            );
         }
         for (name, bytes) in node.0.tables.sizes() {
-            self.view_size.set(&[("kind", "table"), ("name", name)], bytes);
+            set_gauge(&self.view_size, &[("kind", "table"), ("name", name)], bytes);
         }
 
         for table in &node.0.tables.0 {
             let labels = &[("name", table.definition.name)];
-            self.table_throttled.raise_to(labels, table.gate.throttled());
+            raise_counter(&self.table_throttled, labels, table.gate.throttled());
         }
     }
 
@@ -225,25 +229,25 @@ impl Gauges {
         for subscriber in node.subscribers() {
             let labels = &[("name", subscriber.name)];
             let is_paused = matches!(subscriber.state, SubscriberState::Paused { .. });
-            self.subscriber_paused.set(labels, is_paused.into());
-            self.subscriber_owned.set(labels, subscriber.is_owner.into());
-            self.subscriber_behind.set(labels, subscriber.behind);
+            set_gauge(&self.subscriber_paused, labels, is_paused.into());
+            set_gauge(&self.subscriber_owned, labels, subscriber.is_owner.into());
+            set_gauge(&self.subscriber_behind, labels, subscriber.behind);
             let age = subscriber.backlog_age.unwrap_or_default();
-            self.subscriber_backlog_age.set(labels, age.as_secs());
+            set_gauge(&self.subscriber_backlog_age, labels, age.as_secs());
 
             // Only the node that runs the subscriber reports these counts, so that their sum over the cluster is right.
             let if_owner = |count: usize| if subscriber.is_owner { count as u64 } else { 0 };
-            self.subscriber_dead_letters.set(labels, if_owner(subscriber.dead_letters));
-            self.subscriber_parked.set(labels, if_owner(subscriber.parked));
+            set_gauge(&self.subscriber_dead_letters, labels, if_owner(subscriber.dead_letters));
+            set_gauge(&self.subscriber_parked, labels, if_owner(subscriber.parked));
         }
     }
 
     fn update_fill_levels(&self, node: &Node) {
         for level in node.held() {
             let labels = &[("what", level.what)];
-            self.held.set(labels, level.count as u64);
+            set_gauge(&self.held, labels, level.count as u64);
             if let Some(most) = level.most {
-                self.held_most.set(labels, most as u64);
+                set_gauge(&self.held_most, labels, most as u64);
             }
         }
     }
@@ -259,7 +263,7 @@ impl Gauges {
         for (threshold, count) in node.0.context.journal.slow_syncs() {
             let add = || metrics.add("disk_slow_syncs", "Syncs of the log that took long", None);
             let family = self.slow_syncs.get_or_init(add);
-            family.raise_to(&[("at_least", &format!("{threshold:?}"))], count);
+            raise_counter(family, &[("at_least", &format!("{threshold:?}"))], count);
         }
     }
 

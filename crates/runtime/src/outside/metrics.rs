@@ -4,7 +4,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use crate::base::metrics::Family;
+use crate::base::metrics::{Family, labels};
 
 /// The metrics of all systems that a node calls.
 #[derive(Debug, Default)]
@@ -36,8 +36,11 @@ impl MetricFamilies {
     /// The metrics with the label of the system `name`.
     pub(super) fn of_system(&self, name: &'static str) -> DependencyMetrics {
         let name_label = ("name", name);
-        let attempts = |outcome| self.attempts.get_or_create(&[name_label, ("outcome", outcome)]);
-        let rejected = |reason| self.rejected.get_or_create(&[name_label, ("reason", reason)]);
+        let attempts = |outcome| {
+            self.attempts.get_or_create_owned(&labels(&[name_label, ("outcome", outcome)]))
+        };
+        let rejected =
+            |reason| self.rejected.get_or_create_owned(&labels(&[name_label, ("reason", reason)]));
         DependencyMetrics {
             succeeded: attempts("ok"),
             failed: attempts("error"),
@@ -45,8 +48,8 @@ impl MetricFamilies {
             rejected_by_breaker: rejected("breaker"),
             rejected_by_rate: rejected("rate"),
             rejected_by_concurrency: rejected("concurrency"),
-            breaker_open: self.breaker_open.get_or_create(&[name_label]),
-            waiting: self.waiting.get_or_create(&[name_label]),
+            breaker_open: self.breaker_open.get_or_create_owned(&labels(&[name_label])),
+            waiting: self.waiting.get_or_create_owned(&labels(&[name_label])),
         }
     }
 

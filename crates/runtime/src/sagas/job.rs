@@ -90,7 +90,7 @@ impl SagaJob {
         let gauges = &self.sagas.metrics.open;
         gauges.clear();
         for ((command, state), count) in &by_command_and_state {
-            let labels = [("command", command.clone()), ("state", (*state).to_owned())];
+            let labels = vec![("command", command.clone()), ("state", (*state).to_owned())];
             gauges.get_or_create(&labels).set(*count);
         }
         Ok(())

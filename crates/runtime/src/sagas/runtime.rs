@@ -10,7 +10,7 @@ use super::operators::words::add_words_of_effect;
 use super::send_port::SendPort;
 use super::start::local_start::LocalStarts;
 use super::waits::dropped_children::LongChecks;
-use crate::base::metrics::{Family, Metrics};
+use crate::base::metrics::{Family, FixedFamily, Metrics};
 use crate::calls::Calls;
 use crate::scheduler::Scheduler;
 
@@ -40,7 +40,7 @@ pub(super) struct SagaMetrics {
     /// The open sagas by command and state. Only the leader reports them, so the values can be summed over the cluster.
     pub(super) open: Family<Gauge>,
     /// The attempts at steps and compensations, by outcome.
-    steps: Family<Counter>,
+    steps: FixedFamily<Counter>,
 }
 
 impl SagaRuntime {

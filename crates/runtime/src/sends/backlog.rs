@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use super::SendRecord;
-use crate::base::metrics::{Family, Metrics};
+use crate::base::metrics::{Family, Metrics, set_gauge};
 use crate::base::retry_hints::Reason;
 use crate::scheduler::time::{Now, Time};
 
@@ -95,8 +95,8 @@ impl BacklogMetrics {
         for (command, backlog) in counted.iter() {
             let labels = &[("command", command.as_str())];
             let age_ms = backlog.since_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms));
-            self.depth.set(labels, backlog.sends);
-            self.age.set(labels, age_ms / 1000);
+            set_gauge(&self.depth, labels, backlog.sends);
+            set_gauge(&self.age, labels, age_ms / 1000);
         }
     }
 

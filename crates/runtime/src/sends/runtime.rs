@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::Gauge;
 
 use super::backlog::BacklogMetrics;
 use super::schedules::{CheckedSchedule, LATE_MAX_MS};
-use crate::base::metrics::{Family, Metrics};
+use crate::base::metrics::{FixedFamily, Metrics};
 use crate::calls::Calls;
 use crate::command::Commands;
 use crate::scheduler::Scheduler;
@@ -50,10 +50,10 @@ pub(super) struct WantedAt {
 pub(super) struct SendMetrics {
     /// The number of waiting sends and of dead letters. Only the leader reports them, so that the values can be summed
     /// over the cluster.
-    pub(super) open: Family<Gauge>,
+    pub(super) open: FixedFamily<Gauge>,
     pub(super) backlogs: BacklogMetrics,
     /// The attempts, by their outcome.
-    attempts: Family<Counter>,
+    attempts: FixedFamily<Counter>,
     /// The sends that began no saga, because a saga with their key existed already.
     pub(super) joined_sagas: Counter,
 }

@@ -6,7 +6,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::Supervisor;
 use crate::Finding;
-use crate::base::metrics::Family;
+use crate::base::metrics::{Family, set_gauge};
 
 /// The metrics of background work and of findings.
 #[derive(Debug, Default)]
@@ -37,14 +37,14 @@ impl WorkMetrics {
         self.waited.clear();
         self.stalled.clear();
         for work in supervisor.all() {
-            self.waited.set(&work.labels(), work.waited().as_secs());
-            self.stalled.set(&work.labels(), work.is_stalled().into());
+            set_gauge(&self.waited, &work.labels(), work.waited().as_secs());
+            set_gauge(&self.stalled, &work.labels(), work.is_stalled().into());
         }
 
         self.findings.clear();
         for finding in findings {
             let count = findings.iter().filter(|other| other.code == finding.code).count();
-            self.findings.set(&[("code", finding.code)], count as u64);
+            set_gauge(&self.findings, &[("code", finding.code)], count as u64);
         }
     }
 }

@@ -17,7 +17,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::CommandObserver;
 use super::stages::STAGE_NAMES;
-use crate::base::metrics::Family;
+use crate::base::metrics::{Family, labels};
 
 /// The metrics of stages, of the telemetry itself, and of the leadership.
 #[derive(Debug, Default)]
@@ -69,7 +69,8 @@ impl TelemetryMetrics {
     pub(crate) fn observer(&self, message: &'static str) -> Option<Arc<CommandObserver>> {
         let tracer = self.tracer.clone()?;
         let seconds = STAGE_NAMES.map(|stage| {
-            self.stage_seconds.get_or_create(&[("message", message), ("stage", stage)])
+            self.stage_seconds
+                .get_or_create_owned(&labels(&[("message", message), ("stage", stage)]))
         });
         Some(Arc::new(CommandObserver { tracer, texts: self.texts, message, seconds }))
     }
