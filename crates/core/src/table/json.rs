@@ -1,14 +1,16 @@
-//! Parses and writes JSON, in which SQL carries lists and objects. This crate depends on no format, and needs only
-//! this much of one.
+//! Parses and writes JSON, in which SQL carries lists and objects.
 
 #[cfg(test)]
 mod fuzz;
 
 use std::fmt::{self, Write};
 
+use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
+use serde_json::value::RawValue;
+
 use crate::SqlValue;
 
-/// A parsed JSON value.
+/// A parsed JSON value. Unlike `serde_json::Value`, it keeps the order in which a query has put the keys of an object.
 #[derive(Debug, PartialEq)]
 pub(super) enum Json {
     /// Null, a boolean, a number or a text.
@@ -20,17 +22,22 @@ pub(super) enum Json {
 }
 
 /// Why a text cannot be parsed.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum JsonError {
-    /// The text is invalid near this byte.
-    Invalid(usize),
+    Invalid(serde_json::Error),
     TooDeep,
+}
+
+impl From<serde_json::Error> for JsonError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::Invalid(error)
+    }
 }
 
 impl fmt::Display for JsonError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Invalid(at) => write!(f, "its text is not valid JSON at byte {at}"),
+            Self::Invalid(error) => write!(f, "its text is not valid JSON: {error}"),
             Self::TooDeep => write!(f, "its JSON is nested more than {} deep", Json::DEPTH_MAX),
         }
     }
@@ -42,180 +49,60 @@ impl Json {
 
     /// Parses `text`, which is itself within `depth` arrays or objects.
     pub(super) fn parse(text: &str, depth: usize) -> Result<Self, JsonError> {
-        let mut parser = Parser { text, at: 0 };
-        let json = parser.value(depth)?;
-        parser.skip_blanks();
-        if parser.at < text.len() {
-            return Err(parser.invalid());
-        }
-        Ok(json)
-    }
-}
-
-struct Parser<'a> {
-    text: &'a str,
-    /// The next byte. It is always the beginning of a character, or the end.
-    at: usize,
-}
-
-impl<'a> Parser<'a> {
-    fn value(&mut self, depth: usize) -> Result<Json, JsonError> {
-        self.skip_blanks();
-        if self.rest().starts_with(['[', '{']) && depth >= Json::DEPTH_MAX {
+        let text = serde_json::from_str::<&RawValue>(text)?.get();
+        if text.starts_with(['[', '{']) && depth >= Self::DEPTH_MAX {
             return Err(JsonError::TooDeep);
         }
-        if self.take("[") {
-            let mut items = Vec::new();
-            while self.has_next("]", items.is_empty())? {
-                items.push(self.value(depth + 1)?);
+        let child = |raw: &RawValue| Self::parse(raw.get(), depth + 1);
+        Ok(match text.as_bytes() {
+            [b'[', ..] => {
+                let items: Vec<&RawValue> = serde_json::from_str(text)?;
+                Self::Array(items.into_iter().map(child).collect::<Result<_, _>>()?)
             }
-            Ok(Json::Array(items))
-        } else if self.take("{") {
-            let mut entries = Vec::new();
-            while self.has_next("}", entries.is_empty())? {
-                let key = self.string()?;
-                self.require(":")?;
-                entries.push((key, self.value(depth + 1)?));
+            [b'{', ..] => {
+                let entries = serde_json::Deserializer::from_str(text).deserialize_map(Entries)?;
+                let entries = entries.into_iter().map(|(key, raw)| Ok((key, child(raw)?)));
+                Self::Object(entries.collect::<Result<_, JsonError>>()?)
             }
-            Ok(Json::Object(entries))
-        } else if self.rest().starts_with('"') {
-            Ok(Json::Scalar(SqlValue::Text(self.string()?)))
-        } else if self.take("null") {
-            Ok(Json::Scalar(SqlValue::Null))
-        } else if self.take("true") {
-            Ok(Json::Scalar(SqlValue::Bool(true)))
-        } else if self.take("false") {
-            Ok(Json::Scalar(SqlValue::Bool(false)))
-        } else {
-            self.number()
-        }
+            [b'"', ..] => Self::Scalar(SqlValue::Text(serde_json::from_str(text)?)),
+            b"null" => Self::Scalar(SqlValue::Null),
+            b"true" | b"false" => Self::Scalar(SqlValue::Bool(text == "true")),
+            _ => Self::number(text)?,
+        })
     }
 
-    /// Takes the `end` of an array or an object, or the comma before its next item.
-    fn has_next(&mut self, end: &str, is_first: bool) -> Result<bool, JsonError> {
-        self.skip_blanks();
-        if self.take(end) {
-            return Ok(false);
+    /// serde_json would reject `9e999`, which SQLite writes for infinity.
+    fn number(text: &str) -> serde_json::Result<Self> {
+        if let Ok(integer) = text.parse() {
+            return Ok(Self::Scalar(SqlValue::Integer(integer)));
         }
-        if !is_first {
-            self.require(",")?;
+        if let Ok(large) = text.parse() {
+            return Ok(Self::Large(large));
         }
-        Ok(true)
-    }
-
-    fn number(&mut self) -> Result<Json, JsonError> {
-        let start = self.at;
-        self.take("-");
-        if !self.take("0") {
-            self.digits()?;
-        }
-        if self.take(".") {
-            self.digits()?;
-        }
-        if self.take("e") || self.take("E") {
-            if !self.take("+") {
-                self.take("-");
-            }
-            self.digits()?;
-        }
-
-        let number = &self.text[start..self.at];
-        if let Ok(integer) = number.parse() {
-            return Ok(Json::Scalar(SqlValue::Integer(integer)));
-        }
-        if let Ok(large) = number.parse() {
-            return Ok(Json::Large(large));
-        }
-        let real = number.parse().map_err(|_| JsonError::Invalid(start))?;
-        Ok(Json::Scalar(SqlValue::Real(real)))
-    }
-
-    fn digits(&mut self) -> Result<(), JsonError> {
-        let count = self.rest().bytes().take_while(u8::is_ascii_digit).count();
-        if count == 0 {
-            return Err(self.invalid());
-        }
-        self.at += count;
-        Ok(())
-    }
-
-    fn string(&mut self) -> Result<String, JsonError> {
-        self.require("\"")?;
-        let mut string = String::new();
-        loop {
-            let plain = self.rest().bytes().take_while(|byte| !needs_escape(*byte)).count();
-            string.push_str(&self.rest()[..plain]);
-            self.at += plain;
-            if self.take("\"") {
-                return Ok(string);
-            }
-            string.push(self.escaped().ok_or_else(|| self.invalid())?);
-        }
-    }
-
-    /// Takes an escape such as `\n`, and returns its character.
-    fn escaped(&mut self) -> Option<char> {
-        let character = match self.rest().strip_prefix('\\')?.bytes().next()? {
-            b'u' => return self.code_point(),
-            b'b' => '\u{8}',
-            b'f' => '\u{c}',
-            b'n' => '\n',
-            b'r' => '\r',
-            b't' => '\t',
-            same @ (b'"' | b'\\' | b'/') => char::from(same),
-            _ => return None,
-        };
-        self.at += 2;
-        Some(character)
-    }
-
-    /// Takes an escape such as `\u00fc`, or the two of a surrogate pair.
-    fn code_point(&mut self) -> Option<char> {
-        let first = self.code_unit()?;
-        if let Some(character) = char::from_u32(first.into()) {
-            return Some(character);
-        }
-        char::decode_utf16([first, self.code_unit()?]).next()?.ok()
-    }
-
-    fn code_unit(&mut self) -> Option<u16> {
-        let digits = self.rest().strip_prefix("\\u")?.get(..4)?;
-        let bytes = crate::hex::decode(digits)?.try_into().ok()?;
-        self.at += 6;
-        Some(u16::from_be_bytes(bytes))
-    }
-
-    fn require(&mut self, sign: &str) -> Result<(), JsonError> {
-        self.skip_blanks();
-        if self.take(sign) { Ok(()) } else { Err(self.invalid()) }
-    }
-
-    fn take(&mut self, word: &str) -> bool {
-        let is_next = self.rest().starts_with(word);
-        if is_next {
-            self.at += word.len();
-        }
-        is_next
-    }
-
-    fn skip_blanks(&mut self) {
-        self.at += self.rest().bytes().take_while(|byte| b" \t\r\n".contains(byte)).count();
-    }
-
-    fn rest(&self) -> &'a str {
-        &self.text[self.at..]
-    }
-
-    fn invalid(&self) -> JsonError {
-        JsonError::Invalid(self.at)
+        let real = text.parse().map_err(serde_json::Error::custom)?;
+        Ok(Self::Scalar(SqlValue::Real(real)))
     }
 }
 
-fn needs_escape(byte: u8) -> bool {
-    matches!(byte, b'"' | b'\\' | ..b' ')
+/// Splits an object into its entries.
+struct Entries;
+
+impl<'de> Visitor<'de> for Entries {
+    type Value = Vec<(String, &'de RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
 }
 
 /// Appends `value` to `json`. Fails for what JSON cannot express: bytes, and numbers that are not finite.
+///
+/// Tables in SQLite store this text, and queries compare it. So it must stay the same, whereas serde_json would write a
+/// line feed as `\n` and not as `\u000a`.
 pub(super) fn write(json: &mut String, value: &SqlValue) -> fmt::Result {
     match value {
         SqlValue::Blob(_) => Err(fmt::Error),
@@ -257,14 +144,22 @@ mod tests {
 
     #[test]
     fn escapes_and_numbers_keep_their_values() {
-        let text = r#" ["\u00fc\ud83c\udf75\n\/", -7, 18446744073709551615, 1.5E+2] "#;
+        let text = r#" ["\u00fc\ud83c\udf75\n\/", -7, 18446744073709551615, 1.5E+2, 9e999] "#;
         let items = vec![
             Json::Scalar(SqlValue::Text("ü🍵\n/".to_owned())),
             Json::Scalar(SqlValue::Integer(-7)),
             Json::Large(u64::MAX),
             Json::Scalar(SqlValue::Real(150.0)),
+            Json::Scalar(SqlValue::Real(f64::INFINITY)),
         ];
-        assert_eq!(Json::parse(text, 0), Ok(Json::Array(items)));
+        assert_eq!(Json::parse(text, 0).ok(), Some(Json::Array(items)));
+    }
+
+    #[test]
+    fn keys_keep_their_order() {
+        let null = |key: &str| (key.to_owned(), Json::Scalar(SqlValue::Null));
+        let parsed = Json::parse(r#"{"b": null, "a": null}"#, 0).ok();
+        assert_eq!(parsed, Some(Json::Object(vec![null("b"), null("a")])));
     }
 
     #[test]
@@ -274,6 +169,7 @@ mod tests {
         for text in texts.into_iter().chain([r#""\ud83c""#, r#""\u+123""#, r#""\ü""#, "\"a"]) {
             assert!(matches!(Json::parse(text, 0), Err(JsonError::Invalid(_))), "{text}");
         }
-        assert_eq!(Json::parse(&"[".repeat(100_000), 0), Err(JsonError::TooDeep));
+        let deep = "[".repeat(1000) + &"]".repeat(1000);
+        assert!(matches!(Json::parse(&deep, 0), Err(JsonError::TooDeep)));
     }
 }

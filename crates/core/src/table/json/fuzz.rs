@@ -31,7 +31,11 @@ fn json_is_parsed_as_it_was_written_or_rejected() {
         let value = any_value(&mut choices, 0);
         let key_json = SqlValue::Text(key.clone()).to_json().expect("a text");
         let text = format!("{{{key_json} : {}}}", value.to_json().expect("it has no bytes"));
-        assert_eq!(Json::parse(&text, 0), Ok(Json::Object(vec![(key, parsed(value))])), "{text}");
+        assert_eq!(
+            Json::parse(&text, 0).ok(),
+            Some(Json::Object(vec![(key, parsed(value))])),
+            "{text}"
+        );
 
         let cut = text.floor_char_boundary(choices.below(text.len()));
         assert!(Json::parse(&text[..cut], 0).is_err(), "{text} up to byte {cut}");

@@ -252,7 +252,7 @@ fn an_error_in_a_list_or_a_part_names_the_column() {
     let cases: [([&dyn ToSqlValue; 3], &str); 6] = [
         ([&2, &"[]", &id], "column `flag`: invalid type: integer `2`"),
         ([&1, &wrong_item, &id], "column `votes`: "),
-        ([&1, &"[{]", &id], "column `votes`: its text is not valid JSON at byte 2"),
+        ([&1, &"[{]", &id], "column `votes`: its text is not valid JSON: "),
         ([&1, &r#"[{"count":1}]"#, &id], "column `votes`: "),
         ([&1, &None::<u8>, &id], "column `votes`: invalid type: "),
         ([&1, &"[]", &"seven"], "column `id`: "),
