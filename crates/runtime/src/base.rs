@@ -14,7 +14,7 @@
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
 //! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
-//! | encodings and files | [`payload_json`], [`typed_json`], [`hex`], [`named_files`] |
+//! | encodings and files | [`payload_json`], [`typed_json`], [`named_files`] |
 
 pub(crate) mod context;
 pub(crate) mod copied_streams;
@@ -25,7 +25,6 @@ pub(crate) mod failure_events;
 pub(crate) mod findings;
 pub(crate) mod followers;
 pub(crate) mod guarded_tags;
-pub(crate) mod hex;
 pub(crate) mod history_cursor;
 pub(crate) mod job_error;
 pub(crate) mod late;

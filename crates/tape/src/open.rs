@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use catga_core::Fault;
 use catga_engine::MAX_ENTRY_BYTES;
-use catga_host::{BoxFuture, Host, join_all};
+use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Journal, Replica};
-use futures_util::FutureExt;
+use futures_util::future::join_all;
 
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::incarnation::Setup;
@@ -190,8 +190,8 @@ fn check_options(shared: &TapeShared) -> Result<(), Fault> {
 async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, Fault> {
     let found = shared.courier.discover(DISCOVER_WITHIN).await;
     let within = shared.options.timing.election_timeout * 2;
-    let asks = found.iter().map(|it| heartbeats::ask(shared, it, within).boxed());
-    let statuses = join_all(asks.collect()).await;
+    let asks = found.iter().map(|address| heartbeats::ask(shared, address, within));
+    let statuses = join_all(asks).await;
     let (own, mut others) = (shared.address(), Vec::new());
     for (address, status) in found.into_iter().zip(statuses) {
         shared.members.lock().add(&address, shared.host.now());

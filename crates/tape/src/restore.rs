@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode};
-use catga_host::{BoxFuture, Host, join_all};
+use catga_host::{BoxFuture, Host};
 use catga_journal::{Backup, BackupError, Backups, WholeBackup};
+use futures_util::future::join_all;
 
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::format::record::{Header, Record, RecordKind};
@@ -86,7 +87,7 @@ async fn end(setup: Setup<'_>, incarnation: u64) -> Result<(), Fault> {
             let record = Record::new(Header::unchained(RecordKind::End, place), &[]);
             tape.write(place, vec![record.bytes])
         });
-        let results = join_all(writes.collect()).await;
+        let results = join_all(writes).await;
         match &results[0] {
             _ if results.contains(&Ok(())) => Ok(()),
             Err(WriteError::Rejected(error)) => Err(error.clone()),

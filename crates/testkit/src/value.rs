@@ -52,10 +52,7 @@ impl fmt::Display for Value {
             Self::Text(value) => write!(f, "{value:?}"),
             Self::Bytes(bytes) => match Uuid::from_slice(bytes) {
                 Ok(uuid) => uuid.fmt(f),
-                Err(_) => {
-                    f.write_str("0x")?;
-                    bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
-                }
+                Err(_) => write!(f, "0x{}", hex::encode(bytes)),
             },
             Self::List(values) => {
                 let values: Vec<_> = values.iter().map(ToString::to_string).collect();

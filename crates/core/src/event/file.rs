@@ -50,17 +50,12 @@ impl<D: Default> EventFile<D> {
 impl<D: Default> EventSample<D> {
     /// A sample with this payload.
     pub fn new(payload: &[u8], decoded: D) -> Self {
-        let payload = payload.iter().map(|byte| format!("{byte:02x}")).collect();
-        Self { decoded, payload }
+        Self { decoded, payload: hex::encode(payload) }
     }
 
     /// The payload; none if the text is not hexadecimal.
     pub fn payload(&self) -> Option<Vec<u8>> {
-        let digits = self.payload.chars().filter(|char| !char.is_whitespace());
-        let digits: Vec<u8> =
-            digits.map(|char| Some(char.to_digit(16)? as u8)).collect::<Option<_>>()?;
-        let (pairs, rest) = digits.as_chunks::<2>();
-        rest.is_empty().then(|| pairs.iter().map(|[high, low]| (high << 4) | low).collect())
+        hex::decode(self.payload.replace(char::is_whitespace, "")).ok()
     }
 }
 

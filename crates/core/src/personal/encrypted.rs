@@ -11,7 +11,7 @@ use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
-use crate::{Fault, Format, SqlValue, ToSqlValue, Wire, hex};
+use crate::{Fault, Format, SqlValue, ToSqlValue, Wire};
 
 impl<T: Wire, F: Format> Serialize for Personal<T, F> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -105,7 +105,7 @@ const PREFIX: &str = "encrypted ";
 const NOT_HEX: &str = "it is not hexadecimal";
 
 fn parse_hex(text: &str) -> Option<Bytes> {
-    hex::decode(text).map(Bytes::from)
+    hex::decode(text).ok().map(Bytes::from)
 }
 
 struct Encrypted(Bytes);

@@ -202,11 +202,7 @@ impl fmt::Display for SqlValue {
             Self::Integer(value) => value.fmt(f),
             Self::Real(value) => write!(f, "{value:?}"),
             Self::Text(value) => write!(f, "'{}'", value.replace('\'', "''")),
-            Self::Blob(value) => {
-                f.write_str("x'")?;
-                value.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-                f.write_str("'")
-            }
+            Self::Blob(value) => write!(f, "x'{}'", hex::encode(value)),
             Self::Uuid(value) => write!(f, "'{value}'"),
             Self::Timestamp(value) => write!(f, "'{value}'"),
             Self::List(items) => {

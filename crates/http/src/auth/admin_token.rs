@@ -108,7 +108,7 @@ impl AdminToken {
 fn create_file(path: &Path) -> io::Result<String> {
     let mut random = [0; RANDOM_BYTES];
     getrandom::fill(&mut random).map_err(io::Error::other)?;
-    let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    let token = hex::encode(random);
     if let Some(dir) = path.parent() {
         // It may become the data directory.
         catga_host::Disk::create_private_dir(dir)?;

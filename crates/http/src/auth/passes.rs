@@ -12,7 +12,6 @@
 
 mod role;
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
@@ -97,13 +96,10 @@ impl Passes {
         role: Role,
         lifetime: Duration,
     ) -> Result<(String, PassRecord), Fault> {
-        let (mut random, mut secret) = ([0; SECRET_BYTES], String::new());
+        let mut random = [0; SECRET_BYTES];
         getrandom::fill(&mut random)
             .map_err(|error| Fault::internal(format!("cannot create a pass: {error}")))?;
-        for byte in random {
-            // Writing to a string cannot fail.
-            let _ = write!(secret, "{byte:02x}");
-        }
+        let secret = hex::encode(random);
         let record = PassRecord {
             hash: Sha256::digest(&secret).to_vec(),
             role: role.to_string(),

@@ -4,17 +4,8 @@ use axum::http::{HeaderMap, HeaderName};
 
 /// The items of all headers called `name`, without the empty ones. An item that is not UTF-8 is `?`.
 pub(crate) fn items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
-    let (mut lists, mut parts) = (headers.get_all(name).into_iter(), None);
-    // `flat_map` would be compiled again for each way in which a caller reads the items.
-    std::iter::from_fn(move || {
-        loop {
-            match parts.as_mut().and_then(Iterator::next) {
-                Some("") => {}
-                Some(item) => return Some(item),
-                None => parts = Some(split(lists.next()?.as_bytes(), b',')),
-            }
-        }
-    })
+    let lists = headers.get_all(name).into_iter();
+    lists.flat_map(|list| split(list.as_bytes(), b',')).filter(|item| !item.is_empty())
 }
 
 /// Splits at each `separator` outside of a quoted string, and trims the parts.

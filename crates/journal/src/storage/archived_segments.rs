@@ -145,7 +145,6 @@ impl ArchivedSegments {
     }
 
     /// Reads every record of every segment, and reports each file.
-    #[inline]
     pub fn verify(&self) -> Vec<FileReport> {
         let report = |name: ArchivedName| {
             let (path, ArchivedName { first, last, .. }) = (self.dir.join(name.file()), name);

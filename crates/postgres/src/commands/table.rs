@@ -240,11 +240,10 @@ impl Table {
     pub(super) async fn has_row(&self, key: &str) -> Result<bool, Unavailable> {
         let is_own = &self.is_own;
         // A client of the program may choose the key, so none of its characters enters the statement.
-        let bytes: Vec<_> = key.bytes().map(|byte| format!("{byte:02x}")).collect();
+        let digits = hex::encode(key);
         let sql = format!(
             "select n from catga.commands
-             where {is_own} and convert_to(key, 'UTF8') = decode('{}', 'hex') limit 1",
-            bytes.concat()
+             where {is_own} and convert_to(key, 'UTF8') = decode('{digits}', 'hex') limit 1"
         );
         Ok(self.value(&sql).await?.is_some())
     }

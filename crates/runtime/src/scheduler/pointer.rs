@@ -3,6 +3,8 @@
 //! Its key is `catga.agenda/KIND/CLOCK/TIME/NONCE/JOB`. `TIME` is the due time in milliseconds, as 16 hexadecimal
 //! digits, so the journal lists the pointers of one kind and clock in the order in which they become due.
 
+use std::fmt::Write;
+
 use bytes::Bytes;
 use catga_core::StreamName;
 use prost::Message;
@@ -10,7 +12,6 @@ use prost::Message;
 use super::job::Queue;
 use super::limiter::Limit;
 use super::time::{Clock, Time};
-use crate::base::hex::push_hex;
 
 /// The prefix of all pointers. Other records of the scheduler and its jobs have this prefix too.
 pub(crate) const PREFIX: &str = "catga.agenda/";
@@ -23,13 +24,10 @@ impl Queue {
 
     /// The key of a pointer. `nonce` makes the key unique if one job has several pointers for the same time.
     pub(crate) fn pointer(&self, time: Time, nonce: u64, job: &str) -> StreamName {
-        // Built by hand, since each job has several pointers and `format!` is slow.
+        // `format!` would grow the key several times, and each job has several pointers.
         let mut key = String::with_capacity(64 + job.len());
         key.extend([PREFIX, self.name, "/", time.clock().name(), "/"]);
-        push_hex(&mut key, time.ms, 16);
-        key.push('/');
-        push_hex(&mut key, nonce, 1);
-        key.extend(["/", job]);
+        write!(key, "{:016x}/{nonce:x}/{job}", time.ms).expect("a String takes any text");
         StreamName::from_stored(key)
     }
 }

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::join_all;
-use futures_util::FutureExt;
+use futures_util::future::join_all;
 
 use super::wire::{self, ENVELOPE_BYTES, PeerRequest, PeerResponse, Topic};
 use crate::shared::TapeShared;
@@ -72,8 +71,8 @@ pub(crate) async fn call(
 pub(crate) async fn tell_all(shared: &TapeShared, topic: Topic, body: Bytes) {
     let peers = shared.members.lock().addresses();
     let within = shared.options.timing.election_timeout;
-    let tell = |to| call(shared, to, topic, body.clone(), within).boxed();
-    join_all(peers.iter().map(tell).collect()).await;
+    let tell = |to| call(shared, to, topic, body.clone(), within);
+    join_all(peers.iter().map(tell)).await;
 }
 
 fn request(topic: Topic, body: Bytes) -> PeerRequest {

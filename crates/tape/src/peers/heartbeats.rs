@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_host::{BoxFuture, join_all, timeout};
-use futures_util::future::select;
+use catga_host::{BoxFuture, timeout};
+use futures_util::StreamExt;
+use futures_util::future::{join_all, select};
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
 
 use super::calls;
 use super::wire::{self, PeerPhase, PeerStatus, Topic};
@@ -63,8 +63,8 @@ pub(crate) async fn survey(shared: &TapeShared) -> u64 {
     let peers = shared.members.lock().addresses();
     let interval = shared.options.timing.heartbeat_interval;
     let within = |peer: &Address| 2 * interval.max(shared.members.lock().round_trip(peer));
-    let asks = peers.iter().map(|peer| ask(shared, peer, within(peer)).boxed());
-    let statuses = join_all(asks.collect()).await;
+    let asks = peers.iter().map(|peer| ask(shared, peer, within(peer)));
+    let statuses = join_all(asks).await;
     let running = statuses.into_iter().flatten().filter(|status| {
         status.incarnation == shared.incarnation() && status.phase() < PeerPhase::Stopped
     });

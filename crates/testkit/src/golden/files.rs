@@ -87,9 +87,7 @@ fn to_json(value: &Value) -> Json {
         Value::Float(value) => serde_json::Number::from_f64(*value)
             .map_or_else(|| value.to_string().into(), Json::Number),
         Value::Text(text) => text.clone().into(),
-        Value::Bytes(bytes) => {
-            bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>().into()
-        }
+        Value::Bytes(bytes) => hex::encode(bytes).into(),
         Value::List(values) => values.iter().map(to_json).collect(),
         Value::Map(entries) => {
             let entry = |(key, value): &(Value, Value)| {

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_host::{Host, join_all, timeout};
+use catga_host::{Host, timeout};
 use catga_journal::PeerError;
-use futures_util::FutureExt;
-use futures_util::future::maybe_done;
+use futures_util::future::{join_all, maybe_done};
 
 use super::messages::{self, Introduction};
 use super::participant::Bootstrap;
@@ -107,10 +106,10 @@ async fn ask_members(
 ) -> Result<Answers, BootstrapError> {
     let introduction = bootstrap.introduction().encode();
     let others = bootstrap.members.iter().filter(|member| *member != own);
-    let answers = others.map(|address| introduce(peers, address, introduction.clone()).boxed());
+    let answers = others.map(|address| introduce(peers, address, introduction.clone()));
     let is_member = bootstrap.members.iter().any(|member| member == own);
     let mut members = BTreeMap::new();
-    for answer in join_all(answers.collect()).await {
+    for answer in join_all(answers).await {
         let (peer, answer, address) = match answer {
             Ok(answer) => answer,
             Err(why) => {
@@ -220,9 +219,8 @@ async fn replicate(peers: &dyn Peers, initial: &InitialMembership) -> Vec<Missin
             };
             answer.err().map(missing)
         }
-        .boxed()
     });
-    join_all(others.collect()).await.into_iter().flatten().collect()
+    join_all(others).await.into_iter().flatten().collect()
 }
 
 /// A member that did not take part yet.

@@ -9,7 +9,7 @@ mod fuzz;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{SqlValue, hex};
+use crate::SqlValue;
 
 const NULL: u8 = 0;
 const INTEGER: u8 = 1;
@@ -33,12 +33,12 @@ impl Cursor {
             write_value(&mut bytes, value);
         }
         bytes.extend(checksum(&bytes, list_hash));
-        hex::encode(&bytes)
+        hex::encode(bytes)
     }
 
     /// None unless `text` is a cursor of this list, with `len` values.
     pub(super) fn decode(text: &str, list_hash: u64, len: usize) -> Option<Self> {
-        let bytes = hex::decode(text)?;
+        let bytes = hex::decode(text).ok()?;
         let (mut rest, sum) = bytes.split_last_chunk::<8>()?;
         if *sum != checksum(rest, list_hash) {
             return None;

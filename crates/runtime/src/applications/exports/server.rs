@@ -20,8 +20,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_calls::CallTransport;
 use catga_core::Offset;
-use catga_host::{Host, Task, join_all, timeout};
+use catga_host::{Host, Task, timeout};
 use catga_journal::Watermark;
+use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -122,7 +123,7 @@ impl ExportServer {
     ///
     /// Returns false if the responses have not left within `time_left` or [`FLUSH_WAIT`], whichever is longer.
     pub(crate) async fn flush(&self, host: &dyn Host, time_left: Duration) -> bool {
-        let flushed = join_all(self.transports.iter().map(|transport| transport.flush()).collect());
+        let flushed = join_all(self.transports.iter().map(|transport| transport.flush()));
         timeout(host, time_left.max(FLUSH_WAIT), flushed).await.is_ok()
     }
 
@@ -137,8 +138,8 @@ impl ExportServer {
             let medium = Arc::new(self.medium_of(&**transport, node));
             let scheduler = node.jobs.scheduler.clone();
             let serving_loop = keep_serving(transport.clone(), medium, scheduler, tried_tx);
-            serving_loops.push(serving_loop.boxed());
-            first_attempts.push(tried_rx.map(drop).boxed());
+            serving_loops.push(serving_loop);
+            first_attempts.push(tried_rx);
         }
 
         let stop = StopOnDrop(self.clone());

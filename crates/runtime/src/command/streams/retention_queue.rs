@@ -4,10 +4,11 @@
 //! hexadecimal. The time has a fixed width, so that the order of the keys is the order in which the entries are due.
 //! `maintenance/retention` reads the entries, and forgets the events.
 
+use std::fmt::Write;
+
 use bytes::Bytes;
 use catga_core::StreamName;
 
-use crate::base::hex::push_hex;
 use crate::command::commit::Writes;
 
 /// The common prefix of the keys of both queues.
@@ -49,10 +50,8 @@ impl RetentionQueue {
         let mut key =
             String::with_capacity(self.prefix().len() + NUMBERS_LEN + stream.as_str().len());
         key.push_str(self.prefix());
-        push_hex(&mut key, time_ms, 16);
-        key.push('/');
-        push_hex(&mut key, version, 1);
-        key.extend(["/", stream.as_str()]);
+        write!(key, "{time_ms:016x}/{version:x}/{}", stream.as_str())
+            .expect("a String takes any text");
         writes.put(StreamName::from_stored(key), Bytes::new());
     }
 

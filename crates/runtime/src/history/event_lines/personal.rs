@@ -15,7 +15,6 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::line::json_error_text;
-use crate::base::hex::push_hex;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{PersonKeys, RecordedPerson, people_added, person_erased};
 
@@ -107,12 +106,12 @@ impl BatchPeople {
                 // The value of an erased person is dropped. Its mark lets other shards ask this one for that person.
                 None => Ok(add_shard_mark(own_shard, Bytes::new())),
             };
-            let mut hex = String::new();
+            let mut digits = String::new();
             match encrypted {
-                Ok(bytes) => bytes.iter().for_each(|byte| push_hex(&mut hex, (*byte).into(), 2)),
+                Ok(bytes) => digits = hex::encode(bytes),
                 Err(error) => result = Err(Fault::invalid(format!("person `{id}`: {error}"))),
             }
-            *value = json!({ "person": id, "encrypted": hex });
+            *value = json!({ "person": id, "encrypted": digits });
         });
         let encrypted_data = to_raw_value(&json).map_err(invalid)?;
         result?;

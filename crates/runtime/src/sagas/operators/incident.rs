@@ -115,9 +115,6 @@ impl Incident {
     ///
     /// # Errors
     /// When `file` is not an incident file, has another version, or is damaged.
-    // Only tests read incidents. An `#[inline]` function is compiled only where it is used, so production programs do
-    // not compile the JSON deserializers. The functions below are `#[inline]` for the same reason.
-    #[inline]
     pub fn decode(file: &[u8]) -> Result<Self, String> {
         let text = catga_host::decode_text(file)
             .map_err(|error| format!("it is not an incident file: {error}"))?;
@@ -138,7 +135,6 @@ impl Incident {
     }
 
     /// Reads a file that is known to have the current version.
-    #[inline]
     fn decode_current(file: &[u8]) -> Result<Self, String> {
         let File { saga, events, .. } =
             serde_json::from_slice(file).map_err(|error| error.to_string())?;
@@ -154,7 +150,6 @@ impl Incident {
 }
 
 /// Checks that `events` are in the order of the journal, and that the versions of each stream ascend.
-#[inline]
 fn check_order(events: &[RecordedEvent]) -> Result<(), String> {
     let mut versions = HashMap::new();
     let mut last_place = None;
@@ -192,7 +187,6 @@ impl StoredEvent {
         }
     }
 
-    #[inline]
     fn decode(self) -> Result<RecordedEvent, String> {
         let stream = StreamName::from_stored(self.stream);
         let mut meta = EventMeta::new(self.position, stream, self.version, self.at);

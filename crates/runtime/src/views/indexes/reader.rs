@@ -5,7 +5,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use catga_core::{AFTER_ALL_KEYS, Fault, FaultCode, Paged, StreamName, hex, payload_hash};
+use catga_core::{AFTER_ALL_KEYS, Fault, FaultCode, Paged, StreamName, payload_hash};
 use catga_journal::store::{Direction, KeyRange, Snapshot};
 
 use super::Indexer;
@@ -199,7 +199,7 @@ impl Reader {
         while let Some(entry) = scan.next_entry().map_err(store_fault)? {
             if items.len() >= limit.states || bytes >= limit.bytes {
                 let cursor = |key: bytes::Bytes| {
-                    hex::encode(&[&self.cursor_mark, layout::without_version(&key)].concat())
+                    hex::encode([&self.cursor_mark, layout::without_version(&key)].concat())
                 };
                 return Ok(Paged { items, next: last_key.map(cursor) });
             }

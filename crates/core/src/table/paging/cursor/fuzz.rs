@@ -1,7 +1,7 @@
 use catga_fuzz::Choices;
 
 use super::{Cursor, checksum};
-use crate::{SqlValue, hex};
+use crate::SqlValue;
 
 fn any_value(choices: &mut Choices<'_>) -> SqlValue {
     match choices.below(5) {

@@ -49,7 +49,6 @@ impl Backups {
 }
 
 /// The first kept version of each stream that has a mark, by the hash of its name.
-#[inline]
 fn marks(
     store: &BackupStore,
     backup: &BackupManifest,

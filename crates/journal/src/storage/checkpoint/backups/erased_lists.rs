@@ -185,9 +185,8 @@ pub(super) async fn merge(
     } else {
         // A list is deleted only for one of a later generation, so two writers cannot delete each other's.
         let last = former.names.iter().filter_map(|name| generation(name)).max().unwrap_or(0);
-        let hash =
-            Sha256::digest(&payload).iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
-        format!("{ERASED}/{:016x}-{}", last.saturating_add(1), hash.concat())
+        let hash = hex::encode(Sha256::digest(&payload));
+        format!("{ERASED}/{:016x}-{hash}", last.saturating_add(1))
     };
     store.put_frame(&name, FileKind::ErasedPeople, &payload).await?;
     for former in &former.names {

@@ -21,7 +21,6 @@ impl Backups {
     ///
     /// # Errors
     /// When the directory does not contain backups.
-    #[inline]
     pub fn list(
         &self,
         files: &Arc<dyn Files>,
@@ -34,7 +33,6 @@ impl Backups {
     ///
     /// It is for tools, and not for simulated nodes: it reads a bucket on threads that no host controls.
     #[doc(hidden)]
-    #[inline]
     pub fn list_newest(
         &self,
         files: &Arc<dyn Files>,
@@ -53,7 +51,6 @@ impl Backups {
     }
 }
 
-#[inline]
 fn read_in_turn(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupError> {
     let mut listed = Listed::new();
     for &number in numbers {
@@ -69,7 +66,6 @@ fn read_in_turn(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupEr
     Ok(listed)
 }
 
-#[inline]
 fn read_at_once(store: &BackupStore, numbers: &[u64]) -> Result<Listed, BackupError> {
     let shares = numbers.chunks(numbers.len().div_ceil(READERS_MAX).max(1));
     thread::scope(|scope| {

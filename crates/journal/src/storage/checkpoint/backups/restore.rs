@@ -33,7 +33,6 @@ pub struct WholeBackup {
 }
 
 impl WholeBackup {
-    #[inline]
     pub(super) fn read(store: BackupStore, which: Which) -> Result<Self, BackupError> {
         let lock = store.lock_if_any()?;
         let (number, dir) = (store.find_number(which)?, store.dir.clone());
@@ -226,7 +225,6 @@ impl WholeBackup {
 }
 
 /// Reads the list of erased people, and checks that it includes everyone erased after `backup`.
-#[inline]
 fn erased_people(
     store: &BackupStore,
     catalog: Catalog,

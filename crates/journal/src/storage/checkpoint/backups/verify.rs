@@ -1,6 +1,4 @@
 //! Verifies the files of backups.
-//!
-//! Only the tools call this code. With `#[inline]` their crate compiles it, which a debug build does not optimize.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -45,7 +43,6 @@ impl<'a> Verifier<'a> {
 
     /// Reads and verifies the pieces of the engine of a backup, apart from those that are in memory. None if one of
     /// them is not intact. Fails only for an outage.
-    #[inline]
     fn read_engine(&mut self, backup: &BackupManifest) -> Result<Option<Bytes>, SegmentError> {
         let incarnation = backup.manifest.incarnation;
         let mut former = self.engines.remove(&incarnation).unwrap_or_default();
@@ -71,7 +68,6 @@ impl<'a> Verifier<'a> {
     }
 
     /// Verifies the pieces of a backup. Fails only for an outage.
-    #[inline]
     fn check(&mut self, backup: &BackupManifest) -> Result<(), SegmentError> {
         for stored in backup.stored() {
             if !self.pieces.contains_key(&stored) {
@@ -112,7 +108,6 @@ impl<'a> Verifier<'a> {
 }
 
 /// Verifies every byte of the backup `only`, or else of every backup. Reports each file once. Fails only for an outage.
-#[inline]
 pub(super) fn verify(
     store: &BackupStore,
     only: Option<u64>,
@@ -163,7 +158,6 @@ pub(super) fn verify(
 
 /// Verifies the list of erased people, which had `expected` people at the backup `number`. None if
 /// there is no list and none is needed.
-#[inline]
 fn erased_people(
     store: &BackupStore,
     is_listed: bool,
@@ -186,7 +180,6 @@ fn erased_people(
 
 /// The missing and corrupt pieces of one backup. For a bucket only the missing ones: the restore finds the others, so
 /// that nothing is downloaded twice.
-#[inline]
 pub(super) fn faults(
     store: &BackupStore,
     backup: &BackupManifest,
@@ -207,7 +200,6 @@ pub(super) fn faults(
 }
 
 /// Reads the engine of a backup with intact pieces, and checks that it can be decoded.
-#[inline]
 pub(super) fn engine(
     store: &BackupStore,
     backup_manifest: &BackupManifest,
@@ -221,7 +213,6 @@ fn engine_pieces(backup: &BackupManifest) -> &[StoredPiece] {
     backup.files.last().map_or(&[][..], Vec::as_slice)
 }
 
-#[inline]
 fn check_engine(
     store: &BackupStore,
     backup: &BackupManifest,
@@ -235,7 +226,6 @@ fn check_engine(
     Err(SegmentError::Foreign { path: store.file_path(engine_pieces(backup)), what })
 }
 
-#[inline]
 fn needed_pieces(
     store: &BackupStore,
     references: &BTreeMap<StoredPiece, CheckedPiece>,
@@ -255,7 +245,6 @@ fn needed_pieces(
     reports
 }
 
-#[inline]
 fn other_pieces(
     store: &BackupStore,
     references: &BTreeMap<StoredPiece, CheckedPiece>,
@@ -286,7 +275,6 @@ fn unless_outage<T>(
     }
 }
 
-#[inline]
 fn described(backup_manifest: &BackupManifest) -> String {
     let backup = backup_manifest.backup();
     let of = match &*backup.cluster {
