@@ -8,7 +8,6 @@ pub(crate) mod encoded;
 pub(crate) mod read_back;
 mod reread;
 pub(crate) mod skipped_fields;
-mod text;
 pub(crate) mod value_hash;
 
 use std::fmt;
@@ -23,7 +22,6 @@ pub use self::encoded::encoded;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
 pub use self::skipped_fields::CONVERTED_ONE_WAY;
-pub use self::text::utf8_text;
 pub use self::value_hash::has_unordered_data;
 use crate::{Decryption, payload_hash};
 

@@ -65,7 +65,7 @@ pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
     AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
     NotDebug, ReadBack, ReadBackError, Reread, Wire, encoded, has_unordered_data, read_back,
-    read_back_encoded, utf8_text,
+    read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 #[doc(hidden)]
