@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
+use crate::trimmed;
+
 /// The quotes of shells and files, and the typographic ones of web pages.
 const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
@@ -216,11 +218,6 @@ impl Environment {
             Source::Given(variables) => variables.get(name).cloned(),
         }
     }
-}
-
-/// `text` without blanks, line ends and byte-order marks around it.
-fn trimmed(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}')
 }
 
 fn has_comment(text: &str) -> bool {

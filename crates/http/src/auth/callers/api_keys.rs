@@ -208,3 +208,22 @@ impl Verifier for KeyVerifier {
         self.0.failure()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_in_utf16_is_read_and_takes_no_further_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("keys.toml");
+        let text = format!("\u{feff}[[key]]\r\nid = 'a'\r\nsha256 = '{}'\r\n", "ab".repeat(32));
+        let saved: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(&file, &saved).expect("it is written");
+        assert!(ApiKeys::in_file(&file).is_ok());
+
+        let error = ApiKeys::add(&file, &Principal::new("b")).expect_err("it is in UTF-16");
+        assert!(error.to_string().contains("keys.toml: a key cannot be added"), "{error}");
+        assert_eq!(fs::read(&file).expect("it exists"), saved);
+    }
+}
