@@ -26,8 +26,6 @@ pub struct MissingNode {
 pub enum MissingReason {
     /// No response arrived in time.
     Silent,
-    /// Its build does not know the question.
-    OlderBuild,
     /// It has no server with operator routes, or has not started it yet.
     NoOperatorRoutes,
     /// It shuts down.
@@ -49,7 +47,6 @@ impl From<Unanswered> for MissingReason {
     fn from(why: Unanswered) -> Self {
         match why {
             Unanswered::Silent => Self::Silent,
-            Unanswered::OlderBuild => Self::OlderBuild,
             Unanswered::NoOperatorRoutes => Self::NoOperatorRoutes,
             Unanswered::Stopping => Self::Stopping,
             Unanswered::TooLarge => Self::TooLarge,
@@ -92,7 +89,7 @@ pub(crate) fn clip(text: &str, bytes_max: usize) -> String {
     format!("{}…", &text[..text.floor_char_boundary(bytes_max)])
 }
 
-/// Reads a list without the items that only a newer build understands.
+/// Reads a stored list, without the items of an unknown kind.
 pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     list: D,
 ) -> Result<Vec<T>, D::Error> {

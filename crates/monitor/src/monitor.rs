@@ -202,7 +202,7 @@ impl Responder for Shared {
         let answer = self.answers.lock().get(name).cloned();
         match answer {
             Some(answer) => answer(Monitor(self), body),
-            None => Box::pin(std::future::ready(Err(Unanswered::OlderBuild))),
+            None => Box::pin(std::future::ready(Err(Unanswered::Unreadable))),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Backends whose peers behave as those of a former release, or refuse to take the leadership.
+//! A backend whose peers refuse to take the leadership.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -11,20 +11,12 @@ use catga::{
 };
 use catga_host::{BoxFuture, Connection, Host};
 
-/// A backend, or its peers, with an [`Alteration`].
+/// A backend, or its peers, that can fail the transfers of the leadership, as a leader does for a member whose disk is
+/// full.
 #[derive(Debug)]
-pub struct Altered<T>(pub T, pub Alteration);
+pub struct Altered<T>(pub T, pub Arc<Transfers>);
 
-/// How the peers differ from the usual ones.
-#[derive(Debug)]
-pub enum Alteration {
-    /// Treats the requests of balanced nodes as a release does that does not know them.
-    FormerRelease,
-    /// Fails the transfers of the leadership, as a leader does for a member whose disk is full.
-    Refusing(Arc<Transfers>),
-}
-
-/// The transfers of the leadership under [`Alteration::Refusing`].
+/// The transfers of the leadership of an [`Altered`] backend.
 #[derive(Debug, Default)]
 pub struct Transfers {
     /// Transfers fail while this is true.
@@ -52,10 +44,7 @@ impl PeerCalls for Altered<Arc<dyn PeerCalls>> {
     }
 
     fn serve(&self, handler: Arc<dyn PeerRequests>) {
-        match self.1 {
-            Alteration::FormerRelease => self.0.serve(Arc::new(FormerHandler(handler))),
-            Alteration::Refusing(_) => self.0.serve(handler),
-        }
+        self.0.serve(handler);
     }
 
     fn members(&self) -> Vec<MemberStatus> {
@@ -63,9 +52,8 @@ impl PeerCalls for Altered<Arc<dyn PeerCalls>> {
     }
 
     fn change(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), MembershipError>> {
-        if let Alteration::Refusing(transfers) = &self.1
-            && transfers.are_refused.load(Ordering::Relaxed)
-        {
+        let transfers = &self.1;
+        if transfers.are_refused.load(Ordering::Relaxed) {
             transfers.refused.fetch_add(1, Ordering::Relaxed);
             return Box::pin(async {
                 Err(MembershipError::Refused("its disk is full".to_owned()))
@@ -80,42 +68,5 @@ impl PeerCalls for Altered<Arc<dyn PeerCalls>> {
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         self.0.hand_over()
-    }
-}
-
-#[derive(Debug)]
-struct FormerHandler(Arc<dyn PeerRequests>);
-
-impl PeerRequests for FormerHandler {
-    fn handle(&self, from: &NodeName, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let mut request = request.to_vec();
-        hide_newer_fields(&mut request);
-        self.0.handle(from, request.into())
-    }
-}
-
-/// Gives the fields of a protobuf request behind its sixth a number that no release knows.
-fn hide_newer_fields(request: &mut [u8]) {
-    const BATCH: u8 = 5;
-    for_each_message(request, |key, body| match *key >> 3 {
-        BATCH => for_each_message(body, |_, part| hide_newer_fields(part)),
-        7.. => *key |= 15 << 3,
-        _ => {}
-    });
-}
-
-/// Visits the key and the bytes of each field that has a length. All others are varints.
-fn for_each_message(mut bytes: &mut [u8], mut visit: impl FnMut(&mut u8, &mut [u8])) {
-    while let Some((key, rest)) = bytes.split_first_mut() {
-        let digits = rest.iter().position(|byte| byte & 0x80 == 0).expect("a varint") + 1;
-        let (varint, rest) = rest.split_at_mut(digits);
-        let value =
-            varint.iter().rev().fold(0, |value, byte| value << 7 | usize::from(byte & 0x7f));
-        let has_length = *key & 7 == 2;
-        let (body, rest) = rest.split_at_mut(if has_length { value } else { 0 });
-        if has_length {
-            visit(key, body);
-        }
-        bytes = rest;
     }
 }

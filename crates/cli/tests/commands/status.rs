@@ -49,8 +49,8 @@ async fn status_names_each_problem_once_and_claims_no_more_than_it_knows() {
             "The cluster serves, but needs an operator\n- shelf-empty (a, b): why",
         ),
         (
-            of("serving", Some("older-build"), &[]),
-            "The cluster serves\n- notice: older-build (c): its findings are unknown",
+            of("serving", Some("too-large"), &[]),
+            "The cluster serves\n- notice: too-large (c): its findings are unknown",
         ),
         (
             of("no-leader", Some("silent"), &[("member-unreachable", "a")]),

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::metric::{Key, Metric};
 use super::store::Store;
 use super::{QUESTION, SeriesQuery};
-use crate::answers::{MissingNode, answered, clock_offset_ms, fit, known_items, on_own_clock};
+use crate::answers::{MissingNode, answered, clock_offset_ms, fit, on_own_clock};
 use crate::changes::{self, Change};
 
 /// The bytes of an answer besides its series and changes.
@@ -21,9 +21,7 @@ const FRAME_BYTES: usize = 8 << 10;
 pub(crate) struct NodeSeries {
     pub(crate) now_ms: u64,
     seconds: Vec<Option<f32>>,
-    #[serde(deserialize_with = "known_items")]
     series: Vec<SeriesLine>,
-    #[serde(deserialize_with = "known_items")]
     changes: Vec<Change>,
     is_truncated: bool,
 }

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use super::metric::{Key, Metric};
 use super::store::{COARSE, FINE, Resolution};
-use crate::answers::known_items;
 
 /// The time that a node needs to sample a step after its end.
 const SAMPLING_MS: u64 = 500;
@@ -15,7 +14,6 @@ const SAMPLING_MS: u64 = 500;
 pub struct SeriesQuery {
     seconds: u32,
     points: u32,
-    #[serde(deserialize_with = "known_items")]
     selected: Vec<(Metric, Split)>,
     subject: Option<String>,
     pub(crate) has_changes: bool,

@@ -4,7 +4,7 @@
 //! needs no shards. Each line goes to exactly one place: to the shard of its stream, or to the *unplaced* lines. All
 //! shards get their lines from the same pages, so their exports end at the same event.
 
-use catga_core::{Fault, FaultCode, StreamName};
+use catga_core::{Fault, StreamName};
 use catga_host::BoxFuture;
 use serde::Deserialize;
 
@@ -111,16 +111,11 @@ impl ShardExport {
         }
 
         let page = self.source.page(self.range).await?;
-        let Some(not_portable) = page.left_behind else {
-            let why = "the node runs an earlier build of Catga, which does not report what an export leaves behind; \
-                       upgrade all nodes first";
-            return Err(Fault::new(FaultCode::UpgradePending, why));
-        };
         let after = page.next.as_deref().map(parse_cursor).transpose()?;
         let before = parse_cursor(&page.before)?;
         let divided = self.divide(&page.lines)?;
 
-        self.tally.merge(not_portable);
+        self.tally.merge(page.left_behind);
         self.range.after = after;
         self.range.before = Some(before);
         Ok(Some(divided))

@@ -15,8 +15,8 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::description;
 use super::request::OWN_FORMAT;
-use super::{decryption, description};
 use crate::command::sends::GotEvents;
 
 /// The prefixes of the `type` of a problem document.
@@ -213,7 +213,7 @@ impl CallAnswer {
         let CallResponse { status, headers, body } = response;
         let is_set = |name| headers.get(name) == Some("true");
 
-        let said = if status == 200 && !is_foreign_page(name, &headers, &body) {
+        let said = if status == 200 && has_type_of_reply(name, &headers) {
             Said::Reply(body)
         } else {
             let seconds = headers.get("Retry-After").and_then(|text| text.parse().ok());
@@ -251,15 +251,13 @@ fn decode_got(text: &str) -> Option<GotEvents> {
     GotEvents::decode(Bytes::from(bytes)).ok()
 }
 
-/// True if a response with the status 200 comes from something other than a Catga node, such as a proxy's login page.
-fn is_foreign_page(name: &str, headers: &Headers, body: &Bytes) -> bool {
-    let media = headers.get(header::CONTENT_TYPE);
-    // An empty reply to `catga.decrypt` means that the person was erased. Trust it only if it carries a header that
-    // only a node sets.
-    if name == decryption::NAME && body.is_empty() {
-        return media != Some(OWN_FORMAT) && headers.get(header::STATUS).is_none();
-    }
-    media.is_some_and(|media| !is_of_reply(name, media))
+/// True if `headers` have the content type of a node's reply to the message `name`. Any other response with the status
+/// 200, such as a proxy's login page, is no reply.
+fn has_type_of_reply(name: &str, headers: &Headers) -> bool {
+    let Some(content_type) = headers.get(header::CONTENT_TYPE) else { return false };
+    let media = content_type.split(';').next().unwrap_or_default().trim();
+    let expected = if name == description::NAME { "application/json" } else { OWN_FORMAT };
+    media.eq_ignore_ascii_case(expected)
 }
 
 impl Problem {
@@ -298,7 +296,7 @@ impl Problem {
         let code = match self.r#type.strip_prefix(FAULT)? {
             WITHDRAWN => return Some(Said::Withdrawn),
             NOT_REPEATED => return Some(Said::NotRepeated),
-            // An unknown code comes from the HTTP server or from a newer release. Fall back on the HTTP status.
+            // The HTTP server has codes of its own. Fall back on the HTTP status.
             code => FaultCode::parse(code).unwrap_or(match self.status {
                 401 => FaultCode::Denied,
                 // The body of the request has stalled, so another attempt may succeed.
@@ -327,12 +325,4 @@ impl Problem {
         }
         Some(Said::Fault(fault))
     }
-}
-
-/// True if `media` is a content type that a node's reply to the message `name` can have. That includes
-/// `application/octet-stream`: earlier builds send no content type, and a proxy may then add this one.
-fn is_of_reply(name: &str, media: &str) -> bool {
-    let own = if name == description::NAME { "application/json" } else { OWN_FORMAT };
-    let media = media.split(';').next().unwrap_or_default().trim();
-    [own, "application/octet-stream"].iter().any(|known| media.eq_ignore_ascii_case(known))
 }

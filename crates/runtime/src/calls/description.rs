@@ -33,10 +33,9 @@ pub(crate) struct Description {
     /// Retention may have removed the callee's events up to this offset, but no later ones.
     pub(crate) forgotten_upto: u64,
     /// For each module that has moved out of the callee, the position at which its open jobs were marked as moving. The
-    /// backup for that move was made at a later position. `None` if the callee runs an earlier build.
-    pub(crate) handed_over: Option<Vec<catga_core::Position>>,
-    /// The callee's `limits.deadline`; zero if it runs an earlier build.
-    #[serde(default)]
+    /// backup for that move was made at a later position.
+    pub(crate) handed_over: Vec<catga_core::Position>,
+    /// The callee's `limits.deadline`.
     pub(crate) deadline_ms: u64,
     /// If the move of a module was undone in the callee's journal, the incarnation that began the move.
     #[serde(skip_serializing_if = "Option::is_none")]

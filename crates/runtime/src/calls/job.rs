@@ -98,8 +98,7 @@ pub(crate) struct JobCall {
     pub(crate) saga_key: Option<String>,
     /// The job's own time limit for this attempt: a send's `attempt_timeout`, or what is left of a step's `within`.
     pub(crate) time_limit: Option<Duration>,
-    /// True for a send that has expired. The callee then withdraws it, unless it has run or has begun a saga. A callee
-    /// of an earlier build runs it.
+    /// True for a send that has expired. The callee then withdraws it, unless it has run or has begun a saga.
     pub(crate) has_expired: bool,
 }
 

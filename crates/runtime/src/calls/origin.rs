@@ -90,9 +90,8 @@ pub(super) async fn check(
         // This journal was restored from a backup of the callee: the new application is calling the one that its module
         // has left.
         (None, Some(backup)) => {
-            let is_of_move = callee.handed_over.as_ref().is_none_or(|moves| {
-                moves.iter().any(|marked| has_backup_after(&[*backup], *marked))
-            });
+            let is_of_move =
+                callee.handed_over.iter().any(|marked| has_backup_after(&[*backup], *marked));
             if is_of_move && taken_back(journal).await? != Some(backup.incarnation) {
                 Ok(backup.offset)
             } else {
@@ -105,7 +104,7 @@ pub(super) async fn check(
         (None, None) => {
             let knows_other_journal =
                 callee.parted_from.is_some_and(|known| !is_own_or_ancestor(known));
-            let mut moves = callee.handed_over.iter().flatten();
+            let mut moves = callee.handed_over.iter();
             if knows_other_journal && !moves.any(|marked| has_backup_after(&restores, *marked)) {
                 Err(
                     "has the earlier work of this application, which this journal would repeat; give this one its data \

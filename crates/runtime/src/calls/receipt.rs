@@ -146,8 +146,8 @@ impl Receipt {
         headers.set(header::SENDER, self.to_text());
     }
 
-    /// The record for the job of `caller` that has these `headers`. `None` if the caller names no sender, as an earlier
-    /// build does. A malformed header does not fail the job, since a receipt is only for operators.
+    /// The record for the job of `caller` that has these `headers`. `None` if the caller names no sender. A malformed
+    /// header does not fail the job, since a receipt is only for operators.
     pub(crate) fn of_request(caller: &str, headers: &Headers) -> Option<Arc<ReceiptRecord>> {
         let text = headers.get(header::SENDER).filter(|text| text.len() <= HEADER_BYTES_MAX)?;
         Some(Arc::new(Self::from_text(text)?.record(Direction::From, caller)))

@@ -215,12 +215,11 @@ impl Admission {
     pub(crate) async fn admit_forwarded(
         &self,
         command: &ForwardedCommand,
-        hashes: PayloadHashes,
         remaining: Duration,
     ) -> Result<AdmittedCommand<'_>, Fault> {
-        let ForwardedCommand { name, context, .. } = command;
+        let ForwardedCommand { name, context, hashes, .. } = command;
         if command.is_rejectable
-            && let Some(reason) = self.reason_to_shed(name, hashes, context, remaining)
+            && let Some(reason) = self.reason_to_shed(name, *hashes, context, remaining)
         {
             return Err(self.reject(name, reason));
         }
@@ -237,10 +236,10 @@ impl Admission {
             .await?;
 
         admitted.is_rejectable = command.is_rejectable;
-        admitted.hashes = hashes;
+        admitted.hashes = *hashes;
         admitted.keyed_hashes = command.keyed_hashes.map(Box::new);
         // These come from the peer, so that `tx.new_id()` and `tx.now()` return the same values on every node.
-        admitted.id_key = command.id_key.unwrap_or(admitted.id_key);
+        admitted.id_key = command.id_key;
         admitted.at = command.at;
         Ok(admitted)
     }

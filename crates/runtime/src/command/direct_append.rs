@@ -222,12 +222,6 @@ impl DirectAppend {
             Err(fault) if fault.code() == FaultCode::Contention => {
                 Err(self.explain_refusal(commands, stream).await.with_outcome(fault.outcome()))
             }
-            // A leader with an older build rejects the forwarded effect as invalid.
-            Err(fault) if fault.code() == FaultCode::InvalidMessage && !node.runs_here() => {
-                let message =
-                    format!("the leader refuses `append`; upgrade it: {}", fault.message());
-                Err(Fault::new(FaultCode::UpgradePending, message).with_outcome(fault.outcome()))
-            }
             appended => appended,
         }
     }

@@ -50,12 +50,12 @@ mod tests;
 
 pub(crate) use forwarder::{CommandParts, Forwarder, Receiver};
 pub(crate) use leader_call::{
-    ForwardContext, LeaderCall, NextStep, Resolution, Target, is_retried_at_leader,
+    ForwardContext, LeaderCall, Resolution, Target, is_retried_at_leader,
 };
 pub(crate) use open_session::{catch_up, open_session};
 pub(crate) use order::{Order, OrderVerdict};
 pub(crate) use orderer::Orderer;
-pub(crate) use release::{ReleaseAnswer, TableProgress, TableReport, release_of, subscribers_of};
+pub(crate) use release::{ReleaseAnswer, TableProgress, TableReport, release_of};
 pub(crate) use remote_handler::{RemoteHandler, RemoteHandlers};
 pub(crate) use request::command::{ForwardedCommand, SentVersion};
 pub(crate) use request::effect::effect_request;

@@ -22,9 +22,8 @@ use crate::{Finding, FindingCode};
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
-/// Its value has two bytes: the number of parts of the indexed values, and a zero. Some earlier builds write a 1 as the
-/// second byte, which makes those builds refuse values with another number of parts. Other earlier builds write an
-/// empty value.
+/// Its value has two bytes: the number of parts of the indexed values, and a zero. A stored record may also have a 1 as
+/// its second byte, which is ignored, or an empty value.
 const PREFIX: &str = "catga.index/";
 
 /// The key of a record that orders all changes to the list of indexes. An effect that records an index also rewrites
@@ -152,8 +151,7 @@ impl Indexes {
         if !self.declared.contains(&index) {
             self.used_undeclared.lock().insert(index.clone());
         }
-        // Skip the check if the program declares no indexes at all. Such a program was written for an older build, and
-        // must keep working.
+        // Skip the check if the program declares no indexes at all. Declaring them is optional.
         if !self.declared.is_empty() {
             self.check_declarations(&index)?;
         }

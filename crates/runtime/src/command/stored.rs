@@ -1,8 +1,7 @@
 //! Encodes the records and events of sends, schedules and sagas, and declares the stored types that they share.
 //!
 //! A stored value is one format byte, followed by a Protocol Buffers message. Protocol Buffers skips unknown fields, so
-//! an older build would silently ignore a new one. Where that would do harm, the value gets a higher format byte, which
-//! the older build refuses to decode.
+//! a field that a reader must not skip needs a format byte above [`FORMAT_MAX`].
 
 use std::sync::Arc;
 
@@ -15,38 +14,17 @@ use catga_journal::Journal;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// The ordinary format, which every build reads. A format that older builds must not read needs a higher number.
+/// The format in which values are written.
 const FORMAT: u8 = 1;
 
-/// The format of a send that has been assigned to another application, which runs it. An older build would ignore the
-/// assignment, and run the send a second time.
-pub(crate) const FORMAT_OF_CALLS: u8 = 2;
+/// Stored sends, first events of sagas and identities of shards may have any format up to this one. All these formats
+/// have the same messages.
+const FORMAT_MAX: u8 = 6;
 
-/// The format of a saga's first event, if the saga has a salt for its ids. An older build would ignore the salt, and
-/// repeat the steps with other ids.
-pub(crate) const FORMAT_OF_SALTS: u8 = 3;
-
-/// The format of a send with a saga key or a concurrency limit. An older build would ignore the key and begin a second
-/// saga, or ignore the limit and exceed it.
-pub(crate) const FORMAT_OF_KEYS: u8 = 4;
-
-/// The format of a send with its own retries, timeout, expiry or kept status. An older build would ignore these, and
-/// for example run a send that has expired.
-pub(crate) const FORMAT_OF_POLICIES: u8 = 5;
-
-/// The format of a shard's identity and of a saga's first event, if they draw ids that belong to the shard. An older
-/// build would repeat their work with other ids.
-pub(crate) const FORMAT_OF_OWN_IDS: u8 = 6;
-
-/// Encodes `value` in the ordinary format.
+/// Encodes `value` after its format byte.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
-    encode_as(FORMAT, value)
-}
-
-/// Encodes `value` after the byte `format`.
-pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + value.encoded_len());
-    bytes.push(format);
+    bytes.push(FORMAT);
     // `Message::encode` would compute the length a second time, only to check the capacity.
     value.encode_raw(&mut bytes);
     bytes.into()
@@ -56,7 +34,7 @@ pub(crate) fn encode_as(format: u8, value: &impl Message) -> Bytes {
 /// serves only for the message of the fault.
 pub(crate) fn decode<T: Message + Default>(key: &StreamName, value: &Bytes) -> Result<T, Fault> {
     match value.first() {
-        Some(&(FORMAT..=FORMAT_OF_OWN_IDS)) => {
+        Some(&(FORMAT..=FORMAT_MAX)) => {
             T::decode(value.slice(1..)).map_err(|error| unreadable(key, error))
         }
         Some(format) => Err(unreadable(key, format!("unknown format {format}; upgrade this node"))),

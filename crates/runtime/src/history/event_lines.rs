@@ -46,8 +46,7 @@ use self::left_behind::LeftBehind;
 use crate::node::{NodeInner, unexported};
 use crate::{Node, Unanswered};
 
-/// The name of the *question* (a request from one member to another) that carries a batch to the leader. With an empty
-/// body, the question only tests whether a member runs a build that knows imported events.
+/// The name of the *question* (a request from one member to another) that carries a batch to the leader.
 pub(crate) const QUESTION: &str = "import-events";
 
 /// The event types that the program has declared as *portable*, which means that they can be imported and exported.
@@ -102,12 +101,11 @@ impl ImportTarget for Node {
     }
 }
 
-/// Answers [`QUESTION`] by recording `batch`. The answer is empty if the question is empty, or if this node has no
-/// portable events.
+/// Answers [`QUESTION`] by recording `batch`. The answer is empty if this node has no portable events.
 pub(crate) fn answer(node: &NodeInner, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Unanswered>> {
     match &node.program.portable {
-        Some(portable) if !batch.is_empty() => (portable.answer)(node, batch),
-        _ => Box::pin(std::future::ready(Ok(Bytes::new()))),
+        Some(portable) => (portable.answer)(node, batch),
+        None => Box::pin(std::future::ready(Ok(Bytes::new()))),
     }
 }
 

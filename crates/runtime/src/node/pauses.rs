@@ -14,14 +14,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, StreamName, Timestamp};
 use catga_host::BoxFuture;
-use futures_util::StreamExt;
-use parking_lot::Mutex;
+use futures_util::future::join_all;
 
 use super::NodeInner;
 use crate::command::commit::Writes;
 use crate::command::pause_gate::{KEY, KnownPauses, PauseRecord, StoredPause};
 use crate::command::stored::encode;
-use crate::scheduler::Tasks;
 use crate::scheduler::conflicts::Conflicts;
 use crate::sends::schedules::Schedules;
 use crate::subscribers::apply_pauses;
@@ -99,8 +97,7 @@ impl<'a> Pauses<'a> {
     /// If the work is already paused, the earlier pause stays as it is.
     ///
     /// # Errors
-    /// `not-found` if no running member has work of that name, and `upgrade-pending` if a member would ignore the
-    /// pause.
+    /// `not-found` if no running member has work of that name.
     pub async fn pause(
         self,
         kind: Pausable,
@@ -192,7 +189,7 @@ impl<'a> Pauses<'a> {
 
     /// Asks all members the [`QUESTION`], so that they apply the current pauses.
     ///
-    /// Fails if none of the answers lists the work `name`, or if a member's build is too old to support pauses.
+    /// Fails if none of the answers lists the work `name`.
     fn ask_members(
         self,
         kind: Pausable,
@@ -208,37 +205,16 @@ impl<'a> Pauses<'a> {
             let members: BTreeSet<_> =
                 listed.map(|member| member.name).chain([context.name.clone()]).collect();
 
-            let known_names = &Mutex::new(BTreeSet::new());
-            let mut questions = Tasks::new();
-            for member in members {
-                questions.push(Box::pin(async move {
-                    let woken = subscriber_to_wake.unwrap_or_default();
-                    let kind = kind.as_str();
-                    let body = format!("{kind}/{woken}").into();
-                    match Questions::of(self.0).ask(&member, QUESTION, body).await {
-                        Ok(answer) => {
-                            let names = String::from_utf8_lossy(&answer);
-                            known_names.lock().extend(names.lines().map(str::to_owned));
-                        }
-                        // Both errors mean that the member's build is too old for pauses. Such a build does not know
-                        // this question, and passes it on to its operator routes. Those answer `OlderBuild`. If the
-                        // member serves no operator routes, the error is `NoOperatorRoutes`.
-                        Err(Unanswered::OlderBuild | Unanswered::NoOperatorRoutes) => {
-                            let message =
-                                format!("{member} would ignore this request: upgrade it first");
-                            return Err(Fault::new(FaultCode::UpgradePending, message).of_call());
-                        }
-                        // A member that is down or stopping must not keep an operator from pausing work.
-                        Err(_) => {}
-                    }
-                    Ok(())
-                }));
-            }
-            while let Some(asked) = questions.next().await {
-                asked?;
-            }
+            let woken = subscriber_to_wake.unwrap_or_default();
+            let body = Bytes::from(format!("{}/{woken}", kind.as_str()));
+            let ask = |member| Questions::of(self.0).ask(member, QUESTION, body.clone());
+            let answers = join_all(members.iter().map(ask)).await;
 
-            let known_names = known_names.lock();
+            // A member that is down or stopping must not keep an operator from pausing work.
+            let mut known_names = BTreeSet::new();
+            for answer in answers.into_iter().flatten() {
+                known_names.extend(String::from_utf8_lossy(&answer).lines().map(str::to_owned));
+            }
             if known_names.contains(name) {
                 return Ok(());
             }
@@ -293,8 +269,7 @@ pub(crate) fn answer(node: &NodeInner, body: Bytes) -> BoxFuture<'_, Result<Byte
         let (kind, subscriber_to_wake) = body.split_once('/').unwrap_or_default();
         node.subscriptions.wake(subscriber_to_wake);
 
-        // An unknown kind comes from a newer build.
-        let kind = Pausable::named(kind).ok_or(Unanswered::OlderBuild)?;
+        let kind = Pausable::named(kind).ok_or(Unanswered::Unreadable)?;
         Ok(names_of_work(node, kind).join("\n").into())
     })
 }

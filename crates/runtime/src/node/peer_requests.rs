@@ -228,7 +228,7 @@ fn unreadable(from: &NodeName, error: &ReadRequestError) -> Fault {
     let code = match error {
         ReadRequestError::TooLarge(..) => FaultCode::CommandTooLarge,
         ReadRequestError::Malformed(_) => FaultCode::InvalidMessage,
-        ReadRequestError::Newer(_) => FaultCode::LogUnavailable,
+        ReadRequestError::UnknownVersion(_) => FaultCode::LogUnavailable,
     };
     let message = format!("the leader cannot decode the request of {from}: {error}");
     Fault::new(code, message)

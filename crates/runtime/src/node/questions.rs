@@ -25,7 +25,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A question that members can ask each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Identifies the question. Members with different builds must agree on this name.
+    /// Identifies the question. All members must agree on this name.
     pub name: &'static str,
     /// The maximum size of an answer. A larger answer is [`Unanswered::TooLarge`].
     pub bytes_max: usize,
@@ -35,7 +35,7 @@ pub struct Question {
 
 /// Answers the questions to one node.
 pub trait Responder: Send + Sync + 'static {
-    /// Answers the question `name`. For an unknown name, it must return [`Unanswered::OlderBuild`].
+    /// Answers the question `name`. For an unknown name, it must return [`Unanswered::Unreadable`].
     fn respond(
         self: Arc<Self>,
         name: &str,

@@ -128,8 +128,7 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         call.stopwatch = stopwatch;
 
         call.enter(Stage::Forward);
-        let build = versions.build(&commands.node);
-        let version = versions.sent(&payload, build);
+        let version = versions.sent(&commands.node);
         let command = CommandParts { name: M::NAME, version, payload: &payload, context };
         let answer = Box::pin(commands.forwarder.pass_on(&mut call, command)).await;
 

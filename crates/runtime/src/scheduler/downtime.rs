@@ -9,8 +9,7 @@
 //!    clock has advanced further than the journal time, the node adds the difference to the record [`Downtimes`].
 //! 3. The timers that were set up to that reading are then due earlier by this difference.
 //!
-//! The stored timers are not rewritten. So an older build, which ignores downtimes, still fires every timer, only
-//! later. [`uncounted`] warns if a downtime was not recorded.
+//! The stored timers are not rewritten. [`uncounted`] warns if a downtime was not recorded.
 
 mod uncounted;
 

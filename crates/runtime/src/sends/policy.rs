@@ -77,11 +77,6 @@ impl StoredPolicy {
     pub(super) fn remove_expiry(&mut self) {
         self.expires_ms = 0;
     }
-
-    /// True if a build that does not know these options may run the send. Ignoring the urgency only delays it.
-    pub(super) fn may_be_ignored(self) -> bool {
-        Self { is_urgent: false, ..self } == Self::default()
-    }
 }
 
 /// True if there is an `expiry`, and that wall time has passed.

@@ -15,10 +15,7 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 pub(crate) use crate::command::sends::names::{PREFIX, key};
-use crate::command::stored::{
-    FORMAT_OF_CALLS, FORMAT_OF_KEYS, FORMAT_OF_POLICIES, StoredCommand, StoredContext, derived_key,
-    encode, encode_as,
-};
+use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::limiter::Limit;
@@ -63,8 +60,8 @@ pub(crate) struct SendRecord {
     /// The event or command that has led to the send. If the send begins a saga, that saga gets the events since this
     /// cause, and not only those since its own start.
     ///
-    /// It is `None` for a send that no transaction has made (such as a schedule's), and for a send from an older build.
-    /// It is also `None` if the send belongs to a `series` and was not due at once.
+    /// It is `None` for a send that no transaction has made (such as a schedule's), and for a send that was stored
+    /// without a cause. It is also `None` if the send belongs to a `series` and was not due at once.
     #[prost(message, optional, tag = "15")]
     pub(super) cause: Option<Cause>,
     /// The cause of the series to which this send belongs, if any. A *series* is the sends of one command that one
@@ -233,18 +230,7 @@ impl SendRecord {
         self.due = due;
         self.nonce = commands.node.host.random();
 
-        // Use a higher format number if the send has a `policy`, a `key`, a `limit` or a `job`. An older build then
-        // rejects the record, instead of ignoring these fields and running the send wrongly.
-        let value = if !self.policy().may_be_ignored() {
-            encode_as(FORMAT_OF_POLICIES, &self)
-        } else if self.key.is_some() || self.limit.is_some() {
-            encode_as(FORMAT_OF_KEYS, &self)
-        } else if self.job.is_some() {
-            encode_as(FORMAT_OF_CALLS, &self)
-        } else {
-            encode(&self)
-        };
-        writes.put(key(name), value);
+        writes.put(key(name), encode(&self));
 
         if let Some(pointer) = self.expiry_pointer(name)
             && self.job.is_none()

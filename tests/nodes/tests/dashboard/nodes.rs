@@ -49,7 +49,7 @@ fn each_backend_tells_the_reasons_for_a_missing_answer_apart() {
             let (hello, no_routes) = (Ok("hello".to_owned()), Err(Unanswered::NoOperatorRoutes));
 
             first.answer(ECHO, echo);
-            let expected = [hello.clone(), Err(Unanswered::OlderBuild), no_routes.clone()];
+            let expected = [hello.clone(), Err(Unanswered::Unreadable), no_routes.clone()];
             assert_eq!(ask("hello").await, expected, "backend {backend}");
             second.answer(ECHO, echo);
             assert_eq!(ask("hello").await, [hello.clone(), hello, no_routes]);

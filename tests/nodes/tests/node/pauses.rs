@@ -5,13 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use bytes::Bytes;
 use catga::admin::Pausable::{self, Schedule, Sends, Subscriber};
 use catga::bridges::{Inbox, MemoryBroker, Outbox};
 use catga::prelude::*;
-use catga::{Builder, DataDir, FaultCode, Limits, Missed, NodeName};
-use catga_host::BoxFuture;
-use catga_runtime::{PeerCalls, PeerRequests};
+use catga::{Builder, DataDir, FaultCode, Limits, Missed};
 use catga_testkit::{VirtualHost, Wait, run};
 use catga_tests::{TestCluster, copy_dir, ms};
 use parking_lot::Mutex;
@@ -417,24 +414,11 @@ fn listing_the_pauses_writes_nothing() {
     });
 }
 
-#[derive(Debug)]
-struct OlderBuild;
-
-impl PeerRequests for OlderBuild {
-    fn handle(&self, _: &NodeName, _: Bytes) -> BoxFuture<'static, Bytes> {
-        // The refusal of an unknown question.
-        Box::pin(async { Bytes::from_static(&[0xf8, 1, 1]) })
-    }
-}
-
 #[test]
-fn a_pause_is_refused_while_a_member_runs_an_older_build() {
+fn a_member_that_is_down_does_not_prevent_a_pause() {
     run(1, async |host| {
         let cluster = cluster(&host);
         let nodes = cluster.start_all(|_| Post::default().builder()).await;
-        cluster.peers().link(2).serve(Arc::new(OlderBuild));
-        let refused = nodes[0].pauses().pause(Sends, "mail", "ann", "").await;
-        assert_eq!(refused.map_err(|it| it.code()), Err(FaultCode::UpgradePending));
         cluster.kill(2).await;
         pause(&nodes[0], &MAILERS).await;
     });

@@ -4,8 +4,7 @@
 //! begin the handler again, so it first asks the others. A node that does not answer counts as lost. If that node is
 //! only frozen or cut off, two attempts overlap, as they do after a failover within one application.
 //!
-//! Earlier builds wrote locks under `KEY/turn/N` instead. This build ignores them. It still writes the first one, which
-//! is the record that the handler has begun.
+//! A journal may have locks of attempts under `KEY/turn/N`. They are ignored.
 
 use std::time::Duration;
 

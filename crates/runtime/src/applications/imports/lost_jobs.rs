@@ -16,7 +16,7 @@ pub(super) mod by_callee;
 mod by_caller;
 pub(crate) mod query;
 
-use catga_core::{Fault, FaultCode, Offset, Position, Timestamp};
+use catga_core::{Fault, Offset, Position, Timestamp};
 use catga_journal::Journal;
 use serde::{Deserialize, Serialize};
 
@@ -136,11 +136,7 @@ async fn add_own(lost: &mut Lost, link: &Link, calls: &Calls) {
 
 /// Says that `what` is missing for the callee of `link`, and why.
 pub(super) fn gap(what: &str, link: &Link, fault: &Fault) -> String {
-    let application = &link.application;
-    if fault.code() == FaultCode::NoHandler {
-        return format!("cannot list {what} `{application}`: it runs an earlier build of Catga");
-    }
-    format!("cannot list {what} `{application}`: {fault}")
+    format!("cannot list {what} `{}`: {fault}", link.application)
 }
 
 /// The gap of a search that has found more than [`JOBS_MAX`] jobs.

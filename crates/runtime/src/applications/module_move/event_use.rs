@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset};
+use catga_core::{Fault, NO_CONTEXT, Offset};
 use catga_journal::Filter;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
@@ -70,11 +70,9 @@ impl EventWatch {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
         let request = request::new(NAME, 1, body, &NO_CONTEXT);
         let within = calls.node.limits.deadline;
-        let other: EventUse = match link.reply(calls, request, Repeat::Query, within).await {
-            // The new application runs an earlier build, which lacks this query.
-            Err(fault) if fault.code() == FaultCode::NoHandler => return Ok(Vec::new()),
-            reply => serde_json::from_slice(&reply?).map_err(|error| link.unreadable(&error))?,
-        };
+        let reply = link.reply(calls, request, Repeat::Query, within).await?;
+        let other: EventUse =
+            serde_json::from_slice(&reply).map_err(|error| link.unreadable(&error))?;
         let own = self.own_use(calls, Offset(hand_over.marked_at)).await?;
 
         let finding = |event: &String, reader: &str, writer: &str| {

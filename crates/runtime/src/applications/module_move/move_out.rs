@@ -181,9 +181,7 @@ async fn check_members(calls: &Calls) -> Result<(), BackupError> {
     for member in peers.members().into_iter().filter(|member| member.name != node.name) {
         let why = match release_of(&**peers, &member.name).await {
             ReleaseAnswer::Announced { release, .. } if release.has_commands_of(own) => continue,
-            ReleaseAnswer::Announced { .. } | ReleaseAnswer::FormerBuild => {
-                "has other commands than this node"
-            }
+            ReleaseAnswer::Announced { .. } => "has other commands than this node",
             ReleaseAnswer::Silent | ReleaseAnswer::Stopping => "does not answer",
         };
         let name = member.name;

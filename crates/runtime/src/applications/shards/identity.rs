@@ -34,7 +34,7 @@ use crate::calls::description::Description;
 use crate::calls::origin;
 use crate::command::commit::Writes;
 use crate::command::handled;
-use crate::command::stored::{FORMAT_OF_OWN_IDS, encode, encode_as, read};
+use crate::command::stored::{encode, read};
 use crate::scheduler::conflicts::Conflicts;
 
 /// How long a shard waits at its first start for shard 0 to answer.
@@ -120,14 +120,8 @@ impl ShardStart for OwnShard {
 
                 let mut writes = Writes::default();
                 writes.require(key(), former.map(|(offset, _)| offset));
-                // An older build would repeat the work of subscribers with other ids. It cannot read an identity in
-                // this format, and so does not start on the journal.
-                let identity = if self.rule.found_own_ids(&calls.node, &mut writes) {
-                    encode_as(FORMAT_OF_OWN_IDS, &own)
-                } else {
-                    encode(&own)
-                };
-                writes.put(key(), identity);
+                self.rule.found_own_ids(&mut writes);
+                writes.put(key(), encode(&own));
                 if !conflicts.must_repeat(calls.commands.request_writes(writes).await)? {
                     return Ok(());
                 }
@@ -177,7 +171,7 @@ async fn check_no_unsharded_data(
     }
 
     // An import or a renamed command leaves streams, but none of those records. A journal without an identity is not
-    // refused for undeclared streams, since earlier builds have started it.
+    // refused for undeclared streams, since it may already have served as this shard.
     if was_alone && let Some(stream) = stored_streams::find_undeclared(shard, journal)? {
         return Err(refused(&format!(
             "this journal has had all keys, and its stream `{stream}` may belong to another shard; declare its \

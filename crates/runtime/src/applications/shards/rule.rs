@@ -18,7 +18,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use catga_core::{
     Condition, Fault, FaultCode, IdCheck, IndexName, Staged, StagedSend, StreamKey, StreamName, Tag,
 };
-use catga_engine::{FIRST_ENGINE_VERSION, JOURNAL_SECRET};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -26,12 +25,11 @@ use parking_lot::Mutex;
 use super::Shards;
 use super::first_parts::PlacedBy;
 use super::parts::{KeyOfStream, Kind, Part};
-use crate::base::context::NodeContext;
 use crate::base::placement::HashedShard;
 use crate::base::shard_rule::{OwnIds, ShardRule};
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::{Finding, FindingCode, MemberState, MemberStatus};
+use crate::{Finding, FindingCode};
 
 /// The key of the record that a journal has if its sagas and subscribers draw their [own ids](OwnIds).
 const OWN_IDS: &str = "catga.agenda/own-ids";
@@ -127,26 +125,11 @@ impl Rule {
         }
     }
 
-    /// Adds the record [`OWN_IDS`] to the effect by which the journal of `node` becomes this shard, and returns true.
-    ///
-    /// Returns false if the shard is not hashed, or must stay usable for an older build. That is so if a member reports
-    /// a lower engine version than that of the first build with such ids, or if `ENGINE_VERSION_MAX` is lower.
-    pub(super) fn found_own_ids(&self, node: &NodeContext, writes: &mut Writes) -> bool {
-        let Some(shard) = self.hashed_shard() else { return false };
-        let is_older = |member: &MemberStatus| {
-            // A member that has never answered is listed with the first version, whatever its build is.
-            let is_unknown = member.engine_version == FIRST_ENGINE_VERSION
-                && member.state == MemberState::Unreachable;
-            member.engine_version < JOURNAL_SECRET && !is_unknown
-        };
-        let engine = node.journal.engine();
-        let has_older_member = engine.active < JOURNAL_SECRET
-            && node.peers.as_ref().is_some_and(|peers| peers.members().iter().any(is_older));
-        if has_older_member || engine.supported < JOURNAL_SECRET {
-            return false;
+    /// Adds the record [`OWN_IDS`] to the effect by which a journal becomes this shard, if the shard is hashed.
+    pub(super) fn found_own_ids(&self, writes: &mut Writes) {
+        if let Some(shard) = self.hashed_shard() {
+            writes.put(StreamName::from_stored(OWN_IDS), encode(&shard));
         }
-        writes.put(StreamName::from_stored(OWN_IDS), encode(&shard));
-        true
     }
 
     /// `None` if this shard is the only one, or if a function places the keys. That function may give no id a shard, so

@@ -151,8 +151,7 @@ impl Attempts {
     ) -> Next {
         match answer {
             // `NotRepeated` means that an earlier attempt at a handler without a `Tx` may still run. Try a job a few
-            // more times: that attempt may be just ending, and a node of an earlier build also gives this answer for
-            // minutes after an attempt on another node.
+            // more times, since that attempt may be just ending.
             Ok(CallAnswer { said: Said::NotRepeated, .. })
                 if kind == CallKind::Job && was_last && self.failures < NODES_TRIED =>
             {

@@ -58,7 +58,7 @@ pub(crate) struct ForwardedState {
     pub(crate) acks: SessionAcks,
     /// The answer that the last attempt has proposed. The peer gets these bytes.
     pub(crate) proposed: RecordedAnswer,
-    /// The version of the command at the peer, or zero if the peer's build sends no version.
+    /// The version of the command at the peer.
     pub(crate) version: u32,
 }
 

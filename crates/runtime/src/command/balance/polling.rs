@@ -66,7 +66,7 @@ impl Balancer {
         let Ok(Ok(ForwardResponse::Announced { announcement, head })) =
             response.map(ForwardResponse::decode)
         else {
-            // The member is unreachable or has stopped, or its build does not know the request.
+            // The member is unreachable or has stopped.
             self.note_announcement(member, None);
             return;
         };

@@ -20,7 +20,6 @@
 //! | a conflict, and the commands on that stream queue on another node | that node |
 //! | an older release cannot read the events | a node of that release that has the handler |
 //! | this node lags, and the leader has the handler | the leader |
-//! | the leader's release has no balanced execution | the leader |
 //! | the leader has not answered, or a peer is still running the command | the same node again |
 
 use catga_core::{Fault, FaultCode, NodeName};
@@ -28,8 +27,8 @@ use catga_core::{Fault, FaultCode, NodeName};
 use super::run::{Execution, Run};
 use crate::base::telemetry::Stage;
 use crate::command::forward::{
-    CommandParts, EncodedAnswer, LeaderCall, NextStep, OnConflict, Orderer, Placement, Receiver,
-    Resolution, Target, is_retried_at_leader,
+    CommandParts, EncodedAnswer, LeaderCall, OnConflict, Orderer, Placement, Receiver, Resolution,
+    Target, is_retried_at_leader,
 };
 
 /// The answer of a routed command, and where it came from.
@@ -95,11 +94,9 @@ impl<'r, 'a> Router<'r, 'a> {
 
     fn new(run: &'r mut Run<'a>, mut route: Route) -> Self {
         let path = run.path;
-        let build = path.versions.build(&path.commands.node);
-        let sent = path.versions.sent(run.payload, build);
         let command = CommandParts {
             name: path.name,
-            version: sent,
+            version: path.versions.sent(&path.commands.node),
             payload: run.payload,
             context: run.context,
         };
@@ -124,7 +121,7 @@ impl<'r, 'a> Router<'r, 'a> {
             }
             self.ask_for_head(leader).await?;
             if self.run.call.orderer.is_none() {
-                // No head has arrived, or the leader must run the handler.
+                // No head has arrived.
                 return Ok(None);
             }
         }
@@ -185,21 +182,18 @@ impl<'r, 'a> Router<'r, 'a> {
     /// on this node and have its effect ordered by `leader`.
     async fn ask_for_head(&mut self, leader: NodeName) -> Result<(), Resolution> {
         let path = self.run.path;
-        match self.leader_call.head(&path.commands.balancer, &leader, path.name).await? {
-            NextStep::RunHere(head) => {
-                let on_conflict = if head.has_handler {
-                    OnConflict::ToLeader
-                } else if self.route.is_queued_here {
-                    OnConflict::Stay
-                } else {
-                    OnConflict::ToPeer
-                };
-                self.run.call.orderer =
-                    Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
-            }
-            NextStep::ForwardToLeader => self.pass_to = Some(Receiver::leader(leader)),
-            NextStep::AskAgain => {}
-        }
+        let head = self.leader_call.head(&path.commands.balancer, &leader, path.name).await?;
+        let Some(head) = head else { return Ok(()) };
+
+        let on_conflict = if head.has_handler {
+            OnConflict::ToLeader
+        } else if self.route.is_queued_here {
+            OnConflict::Stay
+        } else {
+            OnConflict::ToPeer
+        };
+        self.run.call.orderer =
+            Some(Box::new(Orderer { leader, head, on_conflict, queue_at: None }));
         Ok(())
     }
 

@@ -102,9 +102,7 @@ impl UntypedDispatch {
         };
 
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
-        // An older build sends no hashes. They are then computed from the payload as it was sent, before upcasting.
-        let hashes = command.hashes.unwrap_or_else(|| (versions.hashes)(&command.payload));
-        let call = match commands.admission.admit_forwarded(command, hashes, remaining).await {
+        let call = match commands.admission.admit_forwarded(command, remaining).await {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
@@ -117,7 +115,6 @@ impl UntypedDispatch {
         if !versions.is_own_build(&commands.node, command.build) {
             (versions.check_peer_command)(&commands.node, &payload);
         }
-        versions.infer_caller(&mut run.call, &command.payload);
 
         // The peer may have sent the command before, to this leader or to an earlier one.
         let may_be_retry = true;

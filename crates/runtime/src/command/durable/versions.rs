@@ -4,10 +4,10 @@
 //! payload, by the past schema that the program declares for version 1. The same applies to an answer that a peer has
 //! sent, or that an earlier release has recorded in the journal.
 //!
-//! Earlier builds of Catga send and record no versions; version 0 stands for that case. Such a payload is read only if
-//! all schemas that decode it agree on its value. There is one shortcut, for a command whose payload cannot have come
-//! from any past schema. Its sender and its handler must have had the current version, so its answer has that version
-//! too. [`added_fields`] helps to rule out past schemas.
+//! An answer has no version if its handler had no past schemas, or if it was recorded before answers had versions. Such
+//! a reply is read only if all schemas that decode it agree on its value. There is one shortcut, for a command whose
+//! payload cannot have come from any past schema. Its sender and its handler must have had the current version, so its
+//! answer has that version too. [`added_fields`] helps to rule out past schemas.
 //!
 //! The receiver refuses a caller that could not read the reply. Converting the response would not be enough, since the
 //! caller may read the answer from its own journal.
@@ -28,7 +28,7 @@ use self::added_fields::has_added_field;
 use super::faults::unreadable_outcome;
 use crate::base::context::NodeContext;
 use crate::command::Commands;
-use crate::command::admission::{AdmittedCommand, PayloadHashes};
+use crate::command::admission::AdmittedCommand;
 use crate::command::forward::SentVersion;
 use crate::command::releases::{peer_fields, renamed_fields};
 use crate::command::schemas::{CommandSchemas, PayloadSchemas};
@@ -46,8 +46,6 @@ pub(crate) struct CommandVersions {
     build_of: fn(&NodeContext) -> u64,
     has_added_field: fn(&PayloadSchemas, u32, &[u8]) -> bool,
     rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
-    /// Hashes an encoded command.
-    pub(super) hashes: fn(&[u8]) -> PayloadHashes,
     /// Reports a field that this build ignores in a command of a peer.
     pub(super) check_peer_command: fn(&NodeContext, &[u8]),
     /// Reports a renamed field in an answer that a peer may have encoded.
@@ -72,7 +70,6 @@ impl CommandVersions {
             build_of: peer_fields::build_of::<M>,
             has_added_field: has_added_field::<M::Format>,
             rejection_without_data: rejection_without_data::<M::Format>,
-            hashes: PayloadHashes::of::<M::Format>,
             check_peer_command: peer_fields::check_command::<M>,
             check_peer_answer: peer_fields::check_answer::<M>,
             check_stored_answer: renamed_fields::check_answer::<M>,
@@ -89,10 +86,9 @@ impl CommandVersions {
         build != 0 && build == self.build(node)
     }
 
-    /// The version information that accompanies `payload` to a peer.
-    pub(crate) fn sent(&self, payload: &Bytes, build: u64) -> SentVersion {
-        let is_ambiguous = self.has_past() && self.unversioned_command(payload).is_err();
-        SentVersion { version: self.schemas.version, is_ambiguous, build }
+    /// The version information that accompanies a command to a peer.
+    pub(crate) fn sent(&self, node: &NodeContext) -> SentVersion {
+        SentVersion { version: self.schemas.version, build: self.build(node) }
     }
 
     /// Upcasts the command `payload`, which a peer has sent with `version`, to the current schema.
@@ -100,14 +96,8 @@ impl CommandVersions {
     /// # Errors
     /// When the payload cannot be upcast, or the peer could not read the reply.
     pub(super) fn received(&self, version: u32, payload: &Bytes) -> Result<Bytes, Fault> {
-        let is_current =
-            version == self.schemas.version || Failpoint::PastVersionAsCurrent.is_active();
-        if is_current || (version == 0 && self.is_only_current(payload)) {
+        if version == self.schemas.version || Failpoint::PastVersionAsCurrent.is_active() {
             return Ok(payload.clone());
-        }
-        if version == 0 {
-            let read = self.unversioned_command(payload);
-            return read.map_err(|why| self.refused(&format!("the caller's command {why}")));
         }
 
         let caller = format!("the caller has version {version}");
@@ -122,31 +112,6 @@ impl CommandVersions {
         self.schemas.command.upcast(Some(version), payload).map_err(|why| {
             Fault::invalid(format!("cannot upcast `{}` from version {version}: {why}", self.name))
         })
-    }
-
-    /// Fills in the caller's version in `call`, if the caller has sent none and the payload `command` can only be of
-    /// the current version.
-    pub(super) fn infer_caller(&self, call: &mut AdmittedCommand<'_>, command: &[u8]) {
-        if let Some(forwarded) = &mut call.forwarded
-            && forwarded.version == 0
-            && self.has_past()
-            && self.is_only_current(command)
-        {
-            forwarded.version = self.schemas.version;
-        }
-    }
-
-    /// Fails if the caller has sent no version, and a past schema would read `reply` as a different value.
-    pub(super) fn check_reply_to(
-        &self,
-        call: &AdmittedCommand<'_>,
-        reply: &Bytes,
-    ) -> Result<(), Fault> {
-        if !self.has_past() || self.caller_version(call) != 0 {
-            return Ok(());
-        }
-        let read = self.schemas.reply.unversioned(&self.past().replies, reply);
-        read.map(drop).map_err(|why| self.refused(&format!("the caller's reply {why}")))
     }
 
     /// The versions that are recorded or sent with this node's answer to `call`; `None` if the command has no past
@@ -278,11 +243,6 @@ impl CommandVersions {
         Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
     }
 
-    /// Upcasts a command whose version is unknown. Fails unless the schemas that decode it agree on its value.
-    fn unversioned_command(&self, payload: &Bytes) -> Result<Bytes, String> {
-        self.schemas.command.unversioned(&self.past().commands, payload)
-    }
-
     /// True if no past version can have written the payload `command`.
     fn is_only_current(&self, command: &[u8]) -> bool {
         if !self.has_past() {
@@ -320,8 +280,8 @@ impl CommandVersions {
         })
     }
 
-    /// The caller's version of the command. For a forwarded command, it is the version that the peer has sent, or zero
-    /// if it has sent none. Otherwise it is this node's version.
+    /// The caller's version of the command. For a forwarded command, it is the version that the peer has sent.
+    /// Otherwise it is this node's version.
     fn caller_version(&self, call: &AdmittedCommand<'_>) -> u32 {
         call.forwarded.as_ref().map_or(self.schemas.version, |forwarded| forwarded.version)
     }
@@ -397,18 +357,6 @@ mod tests {
     fn received<M: Request>(version: u32, payload: &'static str) -> Result<Bytes, FaultCode> {
         let read = CommandVersions::of::<M>().received(version, &payload.into());
         read.map_err(|fault| fault.code())
-    }
-
-    #[test]
-    fn command_without_a_version_runs_unless_it_has_two_meanings() {
-        assert_eq!(received::<Pay<1>>(0, "5"), Ok("5".into()));
-        assert_eq!(received::<Pay<2>>(0, "5"), Ok("5".into()));
-        assert_eq!(received::<Pay<3>>(0, "500"), Ok("500".into()));
-        assert_eq!(received::<Pay<3>>(0, "5"), Err(FaultCode::UpgradePending));
-        let sent = |payload: &'static str| {
-            CommandVersions::of::<Pay<3>>().sent(&payload.into(), 0).is_ambiguous
-        };
-        assert_eq!((sent("500"), sent("5")), (false, true));
     }
 
     #[test]

@@ -72,13 +72,11 @@ fn command(choices: &mut Choices<'_>) -> PeerRequest {
         cause: None,
         name: choices.text(30),
         payload: Bytes::copy_from_slice(choices.bytes(PAYLOAD_MAX)),
-        hashes: choices
-            .flip()
-            .then(|| PayloadHashes { exact: choices.number(), digest: choices.number() }),
+        hashes: PayloadHashes { exact: choices.number(), digest: choices.number() },
         keyed_hashes: choices
             .flip()
             .then(|| PayloadHashes { exact: choices.number(), digest: choices.number() }),
-        id_key: choices.flip().then(|| HashKey([choices.number(), choices.number()])),
+        id_key: HashKey([choices.number(), choices.number()]),
         id,
         at: Timestamp::from_millis(choices.number()),
         acks: SessionAcks {
@@ -138,11 +136,7 @@ fn encoded(request: &PeerRequest) -> Bytes {
             let outgoing = OutgoingCommand {
                 name: &command.name,
                 payload: &command.payload,
-                version: SentVersion {
-                    version: command.version,
-                    build: command.build,
-                    is_ambiguous: false,
-                },
+                version: SentVersion { version: command.version, build: command.build },
                 hashes: command.hashes,
                 keyed_hashes: command.keyed_hashes,
                 id_key: command.id_key,
@@ -257,7 +251,6 @@ fn questions_and_their_answers_round_trip_or_are_rejected() {
 
         let reasons = [
             Unanswered::Silent,
-            Unanswered::OlderBuild,
             Unanswered::NoOperatorRoutes,
             Unanswered::Stopping,
             Unanswered::TooLarge,

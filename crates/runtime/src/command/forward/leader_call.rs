@@ -41,7 +41,6 @@ use futures_util::future::Either;
 
 use super::RequestBatcher;
 
-pub(crate) use self::balanced::NextStep;
 pub(crate) use self::target::Target;
 
 /// The delays between attempts at the same leader: short, so that a command continues soon after a failover.

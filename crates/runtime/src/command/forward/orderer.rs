@@ -11,8 +11,7 @@ use catga_engine::{Effect, Verdict};
 use catga_journal::Committed;
 
 use super::{
-    Forwarder, LeaderCall, LeaderHead, NextStep, OnConflict, Order, OrderVerdict, Resolution,
-    Target,
+    Forwarder, LeaderCall, LeaderHead, OnConflict, Order, OrderVerdict, Resolution, Target,
 };
 use crate::command::admission::AdmittedCommand;
 use crate::command::faults::in_doubt;
@@ -45,17 +44,12 @@ impl Forwarder {
 
             // The last argument names a command, to ask whether the leader has its handler. Leave it empty, since the
             // call stays here either way.
-            let step = leader_call.head(&self.balancer, &leader, "").await;
-            match step.map_err(fault_before_proposal)? {
-                NextStep::RunHere(head) => {
-                    let orderer =
-                        Orderer { leader, head, on_conflict: OnConflict::Stay, queue_at: None };
-                    call.orderer = Some(Box::new(orderer));
-                    return Ok(());
-                }
-                // The call cannot be forwarded, so it fails until the leader is upgraded.
-                NextStep::ForwardToLeader => return Err(leader_cannot_order(&leader)),
-                NextStep::AskAgain => {}
+            let head = leader_call.head(&self.balancer, &leader, "").await;
+            if let Some(head) = head.map_err(fault_before_proposal)? {
+                let orderer =
+                    Orderer { leader, head, on_conflict: OnConflict::Stay, queue_at: None };
+                call.orderer = Some(Box::new(orderer));
+                return Ok(());
             }
         }
     }
@@ -145,12 +139,4 @@ fn fault_before_proposal(resolution: Resolution) -> Fault {
         Resolution::Applied(_) => Fault::internal("a new id is recorded already"),
         Resolution::Failed(fault) => fault,
     }
-}
-
-#[cold]
-fn leader_cannot_order(leader: &NodeName) -> Fault {
-    let message = format!(
-        "the leader {leader} runs a release without balanced execution; finish the upgrade of all nodes"
-    );
-    Fault::new(FaultCode::UpgradePending, message)
 }

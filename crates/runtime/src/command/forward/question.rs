@@ -19,9 +19,6 @@ pub enum Unanswered {
     /// No response arrived in time.
     #[error("it did not respond in time")]
     Silent,
-    /// The build of the member does not know the question.
-    #[error("it runs an older build")]
-    OlderBuild,
     /// The member has no server with operator routes, or has not started it yet.
     #[error("it serves no operator routes")]
     NoOperatorRoutes,
@@ -31,7 +28,7 @@ pub enum Unanswered {
     /// The answer exceeds the size limit that the question has set.
     #[error("its answer is too large")]
     TooLarge,
-    /// The question or its answer cannot be decoded.
+    /// The question is unknown, or it or its answer cannot be decoded.
     #[error("the question or its answer cannot be decoded")]
     Unreadable,
 }
@@ -77,7 +74,6 @@ impl PeerQuestion {
 pub(crate) fn question_response(answer: Result<Bytes, Unanswered>) -> Bytes {
     let refusal = answer.as_ref().err().map(|why| match why {
         Unanswered::Silent => Refusal::Late,
-        Unanswered::OlderBuild => Refusal::UnknownQuestion,
         Unanswered::NoOperatorRoutes => Refusal::NoResponder,
         Unanswered::Stopping => Refusal::Stopping,
         Unanswered::TooLarge => Refusal::TooLarge,
@@ -97,18 +93,15 @@ pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Un
         Ok(QuestionResponse { refusal: Some(refusal), .. }) => {
             Err(match Refusal::try_from(refusal) {
                 Ok(Refusal::Late) => Unanswered::Silent,
-                Ok(Refusal::UnknownQuestion) => Unanswered::OlderBuild,
                 Ok(Refusal::NoResponder) => Unanswered::NoOperatorRoutes,
                 Ok(Refusal::Stopping) => Unanswered::Stopping,
                 Ok(Refusal::TooLarge) => Unanswered::TooLarge,
                 Ok(Refusal::Unreadable) | Err(_) => Unanswered::Unreadable,
             })
         }
-        // Two kinds of member send an ordinary `Failed` response instead, and `retry` tells them apart: it is true from
-        // a node that has shut down, and false from an older build that knows no questions at all.
+        // A node that has shut down sends an ordinary `Failed` response instead.
         _ => Err(match ForwardResponse::decode(response) {
             Ok(ForwardResponse::Failed { retry: true, .. }) => Unanswered::Stopping,
-            Ok(ForwardResponse::Failed { .. }) => Unanswered::OlderBuild,
             _ => Unanswered::Unreadable,
         }),
     }
@@ -121,10 +114,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fault_of_an_older_build_differs_from_that_of_a_stopped_node() {
+    fn only_a_retryable_fault_means_that_the_member_stops() {
         let read = |response: ForwardResponse| read_answer(response.encode(), 100);
         let fault = Fault::invalid("its kind is unknown to this node");
-        assert_eq!(read(ForwardResponse::failed(fault.clone())), Err(Unanswered::OlderBuild));
+        assert_eq!(read(ForwardResponse::failed(fault.clone())), Err(Unanswered::Unreadable));
         assert_eq!(read(ForwardResponse::retry(fault)), Err(Unanswered::Stopping));
     }
 }

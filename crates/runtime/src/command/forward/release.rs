@@ -12,7 +12,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use super::ForwardResponse;
-use super::wire::{Body, ReleaseResponse, SubscriberNames, encode};
+use super::wire::{Body, ReleaseResponse, encode};
 use crate::PeerCalls;
 use crate::command::releases::Release;
 
@@ -26,14 +26,13 @@ pub(crate) enum ReleaseAnswer {
         release: Release,
         /// Why the member would give up the leadership at once; `None` if it can lead.
         reason_to_yield: Option<String>,
-        /// `None` from an older build.
-        tables: Option<TableReport>,
+        /// The names of the member's subscribers with `each = "cluster"`.
+        subscribers: Vec<String>,
+        tables: TableReport,
     },
-    /// The member does not know the request: its build is too old for a rolling upgrade.
-    FormerBuild,
     /// The member is not running, for example because it is shutting down or its journal has failed.
     Stopping,
-    /// No response arrived.
+    /// No response arrived, or it cannot be decoded.
     Silent,
 }
 
@@ -64,46 +63,27 @@ pub(crate) async fn release_of(peers: &dyn PeerCalls, member: &NodeName) -> Rele
     let Ok(response) = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await else {
         return ReleaseAnswer::Silent;
     };
-    if let Ok(ReleaseResponse { release: Some(release), reason_to_yield, tables, .. }) =
+    if let Ok(ReleaseResponse { release: Some(release), reason_to_yield, subscribers, tables }) =
         Message::decode(response.clone())
     {
-        return ReleaseAnswer::Announced { release, reason_to_yield, tables };
+        return ReleaseAnswer::Announced { release, reason_to_yield, subscribers, tables };
     }
 
     // A member without a release to report sends an ordinary `Failed` response.
     match ForwardResponse::decode(response) {
         Ok(ForwardResponse::Failed { retry: true, .. }) => ReleaseAnswer::Stopping,
-        _ => ReleaseAnswer::FormerBuild,
+        _ => ReleaseAnswer::Silent,
     }
 }
 
-/// The names of the subscribers with `each = "cluster"` that `member` has; `None` if the member does not report them.
-pub(crate) async fn subscribers_of(
-    peers: &dyn PeerCalls,
-    member: &NodeName,
-) -> Option<Vec<String>> {
-    let response = peers.call(member, encode(Body::Release(()), WAIT), WAIT).await.ok()?;
-    let subscribers = ReleaseResponse::decode(response).ok()?.subscribers?;
-    Some(subscribers.names)
-}
-
-/// Encodes the response that [`release_of`] and [`subscribers_of`] read.
+/// Encodes the response that [`release_of`] reads.
 pub(crate) fn release_response(
     release: &Release,
     reason_to_yield: Option<String>,
     subscribers: Vec<String>,
     tables: TableReport,
 ) -> Bytes {
-    let subscribers = Some(SubscriberNames {
-        names: subscribers,
-        reads_queue_changes: true,
-        reads_parked_ranges: true,
-    });
-    let response = ReleaseResponse {
-        release: Some(release.clone()),
-        reason_to_yield,
-        subscribers,
-        tables: Some(tables),
-    };
+    let response =
+        ReleaseResponse { release: Some(release.clone()), reason_to_yield, subscribers, tables };
     response.encode_to_vec().into()
 }

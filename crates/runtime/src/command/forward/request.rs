@@ -18,7 +18,7 @@ use self::command::ForwardedCommand;
 use self::effect::read_effect;
 use super::order::{ORDER_BYTES_MAX, Order};
 use super::question::PeerQuestion;
-use super::wire::{self, Body, CHECKS_COMMAND_VERSIONS, encode};
+use super::wire::{self, Body, VERSION, encode};
 use crate::command::balance::Announcement;
 
 /// The maximum number of requests in a batch. The leader handles a batch in one task, so a larger batch would leave
@@ -78,10 +78,8 @@ pub(crate) enum ReadRequestError {
     TooLarge(usize, usize),
     #[error("it is malformed: {0}")]
     Malformed(String),
-    #[error(
-        "it has version {0} of the protocol between nodes, and this node supports {CHECKS_COMMAND_VERSIONS}"
-    )]
-    Newer(u32),
+    #[error("it has version {0} of the protocol between nodes, and this node supports {VERSION}")]
+    UnknownVersion(u32),
 }
 
 /// Encodes the request for the leader's head, which also asks whether the leader has the handler of `command`.
@@ -123,8 +121,8 @@ impl IncomingRequest {
             return Err(ReadRequestError::TooLarge(length, single_max));
         }
         let request = decoded.map_err(malformed)?;
-        if request.version > CHECKS_COMMAND_VERSIONS {
-            return Err(ReadRequestError::Newer(request.version));
+        if request.version != VERSION {
+            return Err(ReadRequestError::UnknownVersion(request.version));
         }
 
         let remaining = Duration::from_micros(request.remaining_us);

@@ -177,7 +177,7 @@ fn encode_body(body: ResponseBody) -> Bytes {
 
 fn decode_body(bytes: Bytes) -> Result<ResponseBody, String> {
     let response = wire::Response::decode(bytes).map_err(|error| error.to_string())?;
-    if response.version > VERSION {
+    if response.version != VERSION {
         return Err(format!(
             "it has version {} of the protocol between nodes, and this node supports {VERSION}",
             response.version
@@ -190,7 +190,7 @@ fn decode_body(bytes: Bytes) -> Result<ResponseBody, String> {
 fn read_fault(failed: wire::Failed) -> Fault {
     let (code, message) = match FaultCode::parse(&failed.code) {
         Some(code) => (code, failed.message),
-        // A newer build has sent a code that this build does not know. The code is kept in the message.
+        // An unknown code is kept in the message.
         None => (FaultCode::Internal, format!("{}: {}", failed.code, failed.message)),
     };
     let outcome = if failed.unknown { Outcome::Unknown } else { Outcome::NotExecuted };

@@ -50,9 +50,9 @@ fn minimal_command<'a>(payload: &'a Bytes, context: &'a Context) -> OutgoingComm
         name: "n",
         payload,
         version: SentVersion::default(),
-        hashes: None,
+        hashes: PayloadHashes::default(),
         keyed_hashes: None,
-        id_key: None,
+        id_key: HashKey([0, 0]),
         id: ID,
         at: Timestamp::default(),
         acks: SessionAcks::default(),
@@ -73,9 +73,9 @@ fn command() -> (ForwardedCommand, Bytes) {
         build: 7,
         cause: Some(Box::default()),
         payload: Bytes::from_static(b"payload"),
-        hashes: Some(PayloadHashes { exact: 3, digest: u64::MAX }),
+        hashes: PayloadHashes { exact: 3, digest: u64::MAX },
         keyed_hashes: Some(PayloadHashes { exact: 4, digest: 5 }),
-        id_key: Some(HashKey([6, 7])),
+        id_key: HashKey([6, 7]),
         id: ID,
         at: Timestamp::from_millis(77),
         acks: SessionAcks { low_water: 5, kept: vec![1, 4] },
@@ -84,7 +84,7 @@ fn command() -> (ForwardedCommand, Bytes) {
     let outgoing = OutgoingCommand {
         name: &command.name,
         payload: &command.payload,
-        version: SentVersion { version: command.version, build: command.build, is_ambiguous: true },
+        version: SentVersion { version: command.version, build: command.build },
         hashes: command.hashes,
         keyed_hashes: command.keyed_hashes,
         id_key: command.id_key,
@@ -106,36 +106,6 @@ fn commands_round_trip() {
     let request = PeerRequest::decode(bytes, 100).expect("valid");
     let body = RequestBody::Command(Box::new(command));
     assert_eq!(request, PeerRequest { body, remaining: REMAINING });
-}
-
-#[test]
-fn a_leader_of_an_earlier_release_scopes_the_key_as_this_one_does() {
-    use prost::Message;
-
-    use super::wire;
-
-    let (_, bytes) = command();
-    let mut request = wire::Request::decode(bytes).expect("valid");
-    let Some(wire::Body::Command(known)) = &mut request.body else { panic!("it is a command") };
-    // The earlier release skips these two fields.
-    known.caller = None;
-    known.grants = Vec::new();
-    let request = PeerRequest::decode(request.encode_to_vec().into(), 1000).expect("valid");
-    let RequestBody::Command(read) = request.body else { panic!("it is a command") };
-    assert_eq!(read.context.owner_of_key(), Some("ann (tenant)"));
-}
-
-#[test]
-fn only_an_ambiguous_command_needs_a_peer_that_checks_versions() {
-    for (is_ambiguous, protocol) in [(false, 1), (true, 2)] {
-        let version = SentVersion { version: 2, build: 0, is_ambiguous };
-        let payload = Bytes::new();
-        let context = context();
-        let command = OutgoingCommand { version, ..minimal_command(&payload, &context) };
-        let bytes = command.encode(REMAINING);
-        // The byte 8 begins field 1, which is the version of the protocol.
-        assert_eq!(bytes[..2], [8, protocol]);
-    }
 }
 
 #[test]
@@ -217,7 +187,10 @@ fn malformed_and_oversized_requests_are_rejected() {
     let large = PeerRequest::decode(vec![0; 300 << 10].into(), 100);
     assert_eq!(large, Err(ReadRequestError::TooLarge(300 << 10, (64 << 10) + 100)));
     // The byte 8 begins field 1, which is the version of the protocol.
-    assert_eq!(PeerRequest::decode(vec![8, 9].into(), 100), Err(ReadRequestError::Newer(9)));
+    for version in [1, 9] {
+        let request = PeerRequest::decode(vec![8, version].into(), 100);
+        assert_eq!(request, Err(ReadRequestError::UnknownVersion(version.into())));
+    }
     assert!(ForwardResponse::decode(vec![8, 9].into()).is_err());
 }
 

@@ -22,10 +22,10 @@ pub(crate) async fn wall_clock_of(peers: &dyn PeerCalls, member: &NodeName) -> O
     WallClock::decode(response).ok()?.ms
 }
 
-/// The clocks of the leader. A value is zero if the leader did not report it, for example because it runs an older
-/// build.
+/// The clocks of the leader.
 pub(crate) struct LeaderClocks {
     pub(crate) journal_ms: u64,
+    /// Zero if the request for the wall clock got no response.
     pub(crate) wall_ms: u64,
 }
 
@@ -35,14 +35,9 @@ pub(crate) async fn clocks_of_leader(
     leader: &NodeName,
 ) -> Option<LeaderClocks> {
     let response = peers.call(leader, head_request("", WAIT), WAIT).await.ok()?;
-    let journal_ms = match ForwardResponse::decode(response).ok()? {
-        ForwardResponse::Head(head) => head.time_ms,
-        // An older build does not know `head_request`, so its journal time is unknown.
-        ForwardResponse::Failed { retry: false, .. } => 0,
-        _ => return None,
-    };
+    let Ok(ForwardResponse::Head(head)) = ForwardResponse::decode(response) else { return None };
     let wall_ms = wall_clock_of(peers, leader).await.unwrap_or(0);
-    Some(LeaderClocks { journal_ms, wall_ms })
+    Some(LeaderClocks { journal_ms: head.time_ms, wall_ms })
 }
 
 /// Encodes the response that [`wall_clock_of`] reads. `ms` is this node's wall clock.

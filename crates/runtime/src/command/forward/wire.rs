@@ -1,7 +1,6 @@
 //! The protobuf layout of the messages between nodes.
 //!
-//! During an upgrade, nodes of different builds exchange these messages. A reader skips the fields that it does not
-//! know. So a field that must not be skipped needs a new protocol version, such as [`CHECKS_COMMAND_VERSIONS`].
+//! A reader skips the fields that it does not know. So a field that must not be skipped needs a new [`VERSION`].
 //!
 //! This file has the envelopes, [`Request`] and [`Response`]. The submodules have what goes inside:
 //!
@@ -25,29 +24,22 @@ use prost::{Message, Oneof};
 pub(super) use self::answer::{AnswerVersion, Completed, Failed, Field, NotLeader, Running};
 pub(super) use self::balanced::{Announced, Order, Ordered, VerdictKind};
 pub(crate) use self::balanced::{LeaderHead, OnConflict};
-pub(super) use self::command::{Caller, Command, Id, Position, Trace};
+pub(super) use self::command::{Command, Id, Position, Trace};
 pub(crate) use self::command::{Placement, ReceiptRecord};
-pub(super) use self::member::{
-    Question, QuestionResponse, Refusal, ReleaseResponse, SubscriberNames, WallClock,
-};
+pub(super) use self::member::{Question, QuestionResponse, Refusal, ReleaseResponse, WallClock};
 
-/// The protocol version that a reader needs for all responses, and for nearly all requests.
-pub(super) const VERSION: u32 = 1;
-
-/// The protocol version that a request demands if its reader must not skip [`Command::version`]. It is the newest
-/// protocol version that this build supports.
-pub(super) const CHECKS_COMMAND_VERSIONS: u32 = 2;
+/// The version of the protocol. A node refuses requests and responses of any other version.
+pub(super) const VERSION: u32 = 3;
 
 /// The envelope of every request.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Request {
-    /// The protocol version that the reader must support. An older reader refuses the request.
     #[prost(uint32, tag = "1")]
     pub(super) version: u32,
     /// The time until the sender's deadline.
     #[prost(uint64, tag = "2")]
     pub(super) remaining_us: u64,
-    /// `None` if the sender's build has a kind of request that this build does not know.
+    /// `None` if the kind of the request is unknown.
     #[prost(oneof = "Body", tags = "3, 4, 5, 6, 7, 8, 9, 12, 13")]
     pub(super) body: Option<Body>,
 }
@@ -91,7 +83,6 @@ pub(super) enum Body {
 /// The envelope of every response, except for those in [`member`].
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Response {
-    /// The protocol version that the reader must support.
     #[prost(uint32, tag = "1")]
     pub(super) version: u32,
     #[prost(oneof = "ResponseBody", tags = "2, 3, 4, 5, 6, 8, 9, 10")]
@@ -126,13 +117,8 @@ pub(super) struct Batch {
     pub(super) parts: Vec<Bytes>,
 }
 
-/// Encodes a request of the protocol version [`VERSION`]. `remaining` is the time until its deadline.
+/// Encodes a request. `remaining` is the time until its deadline.
 pub(super) fn encode(body: Body, remaining: Duration) -> Bytes {
-    encode_for(VERSION, body, remaining)
-}
-
-/// Encodes a request that a node refuses unless it supports the protocol `version`.
-pub(super) fn encode_for(version: u32, body: Body, remaining: Duration) -> Bytes {
     let remaining_us = u64::try_from(remaining.as_micros()).unwrap_or(u64::MAX);
-    Request { version, remaining_us, body: Some(body) }.encode_to_vec().into()
+    Request { version: VERSION, remaining_us, body: Some(body) }.encode_to_vec().into()
 }

@@ -163,7 +163,7 @@ impl Survey<'_> {
 
     /// Asks all other members for their releases, and assesses the answers.
     ///
-    /// `None` if a missing answer could change the assessment, or if the build of a member is too old to answer.
+    /// `None` if a missing answer could change the assessment.
     async fn ask(&mut self, leader: &NodeName) -> Option<Assessment> {
         let releases = &self.gate.releases;
         let NodeContext { host, name: own_name, .. } = &*self.gate.node;
@@ -181,13 +181,9 @@ impl Survey<'_> {
                 ReleaseAnswer::Announced { release, tables, .. } => {
                     // A member that cannot write a table must not get the leadership, even if it is the last node of
                     // the older release. Its disk may be full.
-                    let stands_down = tables.is_some_and(|report| report.stands_down);
-                    let can_lead = member.has_vote && !stands_down;
+                    let can_lead = member.has_vote && !tables.stands_down;
                     peers.push(SurveyedPeer { name: member.name, can_lead, release });
                 }
-                // This member's build is too old to know registrations, so it would silently skip the events of a new
-                // schema. Make no assessment, which keeps the gate from registering anything.
-                ReleaseAnswer::FormerBuild => return None,
                 ReleaseAnswer::Silent if member.state != MemberState::Unreachable => {
                     let since = self.silent_since.get(&member.name).copied();
                     silent_since.insert(member.name, since.unwrap_or(host.now()));

@@ -3,14 +3,11 @@
 //! A batch says how much of the input comes before it, and a *receipt* says how much of the input is recorded, each as
 //! a [`Prefix`]. The leader records a batch only if it starts exactly where the recorded part ends. So a batch can
 //! safely be sent again when its receipt is lost, for example during an election.
-//!
-//! Before an import records its first event, this file also checks that all running members know imported events.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset};
-use futures_util::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -31,9 +28,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Asks the leader to record a batch.
 const RECORD: Question =
     Question { name: QUESTION, bytes_max: 4 << 20, wait: Duration::from_secs(20) };
-
-/// The same question with an empty body, which tests whether a member's build knows imported events.
-const PROBE: Question = Question { wait: Duration::from_secs(2), ..RECORD };
 
 /// Identifies the first events of an input, by their number and their hash.
 ///
@@ -97,11 +91,6 @@ pub(super) async fn submit(node: &Node, batch: Bytes) -> Result<Bytes, Fault> {
         context.lifecycle.check_call()?;
         match ask_leader(node, batch.clone()).await {
             Ok(receipt) => {
-                // While nothing is recorded yet, check that all members support imports. An import begins with an empty
-                // batch, so the check runs before its first event is recorded.
-                if receipt.recorded.events == 0 {
-                    check_members(node).await?;
-                }
                 // Wait until the views have folded the batch, so that they lag by at most one batch. Commands have to
                 // wait for a view that lags.
                 context.wait_applied(receipt.offset).await;
@@ -130,11 +119,7 @@ async fn ask_leader(node: &Node, batch: Bytes) -> Result<Receipt, Fault> {
         Ok(answer) => decode::<Answer>(&answer)?.map_err(|(code, message)| {
             Fault::new(FaultCode::parse(&code).unwrap_or(FaultCode::Internal), message)
         }),
-        Err(why) => {
-            // The leader may run an older build, which cannot answer. The check then gives a clearer fault.
-            check_members(node).await?;
-            Err(Fault::new(FaultCode::InDoubt, format!("no receipt from {leader}: {why}")))
-        }
+        Err(why) => Err(Fault::new(FaultCode::InDoubt, format!("no receipt from {leader}: {why}"))),
     }
 }
 
@@ -144,21 +129,4 @@ pub(super) async fn answer(node: &NodeInner, batch: Bytes) -> Result<Bytes, Unan
     let answer: Answer =
         receipt.map_err(|fault| (fault.code().as_str().into(), fault.message().into()));
     Ok(encode(&answer))
-}
-
-/// Fails if a running member has a build that does not know imported events. A member that is down is ignored.
-async fn check_members(node: &Node) -> Result<(), Fault> {
-    let members = node.0.context.peers.as_ref().map(|peers| peers.members()).unwrap_or_default();
-    let probes =
-        members.iter().map(|member| Questions::of(node).ask(&member.name, PROBE, Bytes::new()));
-    for (member, answer) in members.iter().zip(join_all(probes).await) {
-        if let Err(Unanswered::OlderBuild | Unanswered::NoOperatorRoutes) = answer {
-            let message = format!(
-                "{} runs an older build, whose subscribers would act on imported events; finish the upgrade",
-                member.name
-            );
-            return Err(Fault::new(FaultCode::UpgradePending, message));
-        }
-    }
-    Ok(())
 }

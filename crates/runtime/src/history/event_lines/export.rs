@@ -40,8 +40,8 @@ pub struct ExportedPage {
     pub lines: String,
     /// The names of the events in this page's range that are not portable.
     left_out: Vec<String>,
-    /// The same events, counted. `None` if an earlier build has written the page.
-    pub(crate) left_behind: Option<Vec<LeftBehind>>,
+    /// The same events, counted.
+    pub(crate) left_behind: Vec<LeftBehind>,
     /// The cursor at which the next page begins; `None` after the last page.
     pub next: Option<String>,
     /// The cursor at which the export ends.
@@ -173,7 +173,7 @@ impl EventExport {
         }
 
         let next = page.has_more.then(|| page.next.to_string());
-        let left_behind = Some(tally.into_list());
+        let left_behind = tally.into_list();
         Ok(ExportedPage { lines, left_out, left_behind, next, before: before.to_string() })
     }
 

@@ -19,9 +19,7 @@ pub(crate) use super::stored_result::{ResultKind, StoredResult};
 use crate::base::placement::HashedShard;
 use crate::calls::RemoteJob;
 use crate::command::sends::Cause;
-use crate::command::stored::{
-    FORMAT_OF_OWN_IDS, FORMAT_OF_SALTS, StoredCommand, StoredContext, decode, encode, encode_as,
-};
+use crate::command::stored::{StoredCommand, StoredContext, decode, encode};
 
 /// The name of the first event of a run.
 pub(crate) const BEGAN: &str = "catga.saga.began";
@@ -51,13 +49,13 @@ pub(crate) struct SagaEvent {
     /// The number of the affected step within its run; zero if the change does not concern a step.
     #[prost(uint32, tag = "2")]
     pub(crate) step: u32,
-    /// `None` if a newer build has recorded a kind of change that this build does not know.
+    /// `None` if the kind of the change is unknown.
     #[prost(
         oneof = "SagaChange",
         tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24, 25, 26"
     )]
     pub(crate) change: Option<SagaChange>,
-    /// Set only in the `Ended` event. Earlier builds, which never forgot the steps of a saga, did not set it.
+    /// Set only in the `Ended` event. Events from before the retention of sagas lack it.
     #[prost(message, optional, boxed, tag = "19")]
     pub(crate) summary: Option<Box<RunSummary>>,
     /// Extra details for operators. Set only if attempts at the step have failed before this event, or if an operator
@@ -102,8 +100,7 @@ pub(crate) enum SagaChange {
     #[prost(uint64, tag = "11")]
     Ended(u64),
     /// Follows `Began` if some of the saga's cursors are in [separate records](crate::sagas::waits::cursors) rather
-    /// than in [`RunStart::cursors`]. An older build that ignored those records would deliver the same events to the
-    /// saga again. This event prevents that, since such a build fails to load it.
+    /// than in [`RunStart::cursors`].
     #[prost(message, tag = "24")]
     CursorsStored(()),
     /// Names the other application that is to run the step. If the function has already ended, the event is about the
@@ -165,7 +162,7 @@ pub(crate) struct RunStart {
     #[prost(fixed64, tag = "8")]
     pub(crate) tuple_order: u64,
     /// Where the chain of work that led to this saga began. The saga's waits see the events from that point on, or from
-    /// `events_from` on if the cause has no offset. `None` if an earlier build began the saga.
+    /// `events_from` on if the cause has no offset. `None` if the saga was stored without a cause.
     #[prost(message, optional, tag = "9")]
     pub(crate) cause: Option<Cause>,
     /// If this saga is a child, the job name of its topmost ancestor. That ancestor and its descendants share their
@@ -227,15 +224,7 @@ impl SagaEvent {
     /// Encodes the event for the journal.
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let change = self.change.as_ref().expect("a new event has a change");
-        // A start with a salt or a shard for its ids gets a format that older builds refuse to read. They would
-        // otherwise ignore that field, and repeat the steps with other ids.
-        let payload = match change {
-            SagaChange::Began(start) if start.id_shard.is_some() => {
-                encode_as(FORMAT_OF_OWN_IDS, self)
-            }
-            SagaChange::Began(start) if start.id_salt != 0 => encode_as(FORMAT_OF_SALTS, self),
-            _ => encode(self),
-        };
+        let payload = encode(self);
 
         NewEvent {
             stream: stream.clone(),

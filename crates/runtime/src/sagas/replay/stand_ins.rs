@@ -301,8 +301,8 @@ impl StandIns {
 
     /// True if the step `number` may stand in without a proof: it is trusted, or its plan names no build.
     ///
-    /// A plan without a build was written by an earlier build, which let any step with the same operation stand in.
-    /// Such a saga may have relied on an unproven stand-in for a long time, and must not pause for it now.
+    /// A plan without a build was stored when any step with the same operation could stand in. Such a saga may have
+    /// relied on an unproven stand-in for a long time, and must not pause for it now.
     fn needs_no_proof(&self, number: u32, history: &RunHistory) -> bool {
         history.step(number).plan.build.is_none() || self.is_trusted(number, history)
     }

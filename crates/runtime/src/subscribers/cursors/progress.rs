@@ -74,11 +74,7 @@ impl SubscriberProgress {
 
     /// Applies `change` to the queue, and keeps it for the next record.
     pub(crate) fn change(&mut self, change: QueueChange) {
-        let had_ranges = self.queue.has_ranges();
         Arc::make_mut(&mut self.queue).apply(change.clone());
-        // Rewrite the whole queue when it gets its first range of parked events or loses its last one, since the
-        // version of the `QueueRecord` says whether there are ranges.
-        self.must_rewrite |= had_ranges != self.queue.has_ranges();
         self.unrecorded.push(change);
     }
 
@@ -156,8 +152,8 @@ impl SubscriberProgress {
     /// `ChangesRecord` or the whole queue.
     fn take_queue_writes(&mut self, keys: &RecordKeys, writes: &mut Writes) {
         let changes = mem::take(&mut self.unrecorded);
-        let with_changes = self.queue.is_long() || self.queue.has_ranges();
-        // A queue that has become short returns to the format that every build can read.
+        let with_changes = self.queue.is_long();
+        // A queue that has become short is stored as one record again.
         let has_become_short = self.change_budget.is_some() && !with_changes;
         let must_rewrite = mem::take(&mut self.must_rewrite) || has_become_short;
 

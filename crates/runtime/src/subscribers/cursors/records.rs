@@ -27,15 +27,14 @@ pub(crate) const CATEGORY: &str = "catga.subscriber";
 /// The prefix of the keys of all these records.
 pub(crate) const PREFIX: &str = "catga.subscriber/";
 
-/// The format version of a cursor and of a short queue. A build refuses a record whose version it does not know.
+/// The format version of a cursor and of a short queue. A record with an unknown version is refused.
 const VERSION: u32 = 1;
 
-/// The version of a `QueueRecord` that may have `ChangesRecord`s on top. An earlier build would miss the changes, so
-/// this version makes it pause instead.
+/// The version of a `QueueRecord` that may have `ChangesRecord`s on top.
 const WITH_CHANGES: u32 = 2;
 
-/// The version of a queue that also has [ranges](crate::subscribers::dead_letters::parked) of parked events. An earlier
-/// build would deliver only the first event of each range.
+/// A stored queue with [ranges](crate::subscribers::dead_letters::parked) of parked events may have this version. It is
+/// read like [`WITH_CHANGES`].
 const WITH_RANGES: u32 = 3;
 
 /// The keys of one subscriber's records.
@@ -151,14 +150,7 @@ impl StoredCursor {
 
 /// Encodes the whole queue. `with_changes` is true if `ChangesRecord`s may follow.
 pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes {
-    // The lowest version that fits is written, so that as many builds as possible can read the queue.
-    let version = if !with_changes {
-        VERSION
-    } else if queue.has_ranges() {
-        WITH_RANGES
-    } else {
-        WITH_CHANGES
-    };
+    let version = if with_changes { WITH_CHANGES } else { VERSION };
     let entries = queue.entries.iter().map(|entry| EntryRecord::from(&**entry)).collect();
     QueueRecord { version, entries }.encode_to_vec().into()
 }

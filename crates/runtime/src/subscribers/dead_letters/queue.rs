@@ -89,8 +89,8 @@ pub(crate) struct FailedEvent {
 
 /// A change of a queue.
 ///
-/// The journal stores these changes, and later builds apply them again. So [`DeadLetterQueue::apply`] must always treat
-/// a stored change in the same way.
+/// The journal stores these changes, and each new owner applies them again. So [`DeadLetterQueue::apply`] must always
+/// treat a stored change in the same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueChange {
     /// An event has failed, or failed again. If `parks` is true, later events of its stream wait behind it.

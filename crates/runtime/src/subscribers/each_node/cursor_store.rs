@@ -67,8 +67,7 @@ pub(crate) struct CursorFile {
     key: CursorKey,
     slots: SlotFile,
     /// The [stamp](crate::base::stamp) that the file had when it was opened: a hash that identifies the effect at the
-    /// cursor, and so reveals if the journal has lost that effect. `None` in files that earlier releases of Catga
-    /// wrote.
+    /// cursor, and so reveals if the journal has lost that effect. `None` in files that were written without one.
     pub(super) stamp: Option<u64>,
 }
 

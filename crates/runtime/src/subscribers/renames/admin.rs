@@ -22,7 +22,7 @@ use super::inheritance::Inheritance;
 use super::ownerless_files::OwnerlessFiles;
 use crate::Pausable;
 use crate::command::commit::Writes;
-use crate::command::forward::subscribers_of;
+use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::subscribers::bridges::inbox::subscriber::discard_all;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
@@ -133,9 +133,10 @@ impl SubscriberAdmin<'_> {
         let Some(peers) = &node.peers else { return Ok(cursor.offset) };
         for member in peers.members().into_iter().filter(|member| member.name != node.name) {
             // A member that does not answer may have the subscriber, and could run it after the next election.
-            let Some(subscribers) = subscribers_of(&**peers, &member.name).await else {
+            let answer = release_of(&**peers, &member.name).await;
+            let ReleaseAnswer::Announced { subscribers, .. } = answer else {
                 return Err(wrong_state(format!(
-                    "{} does not say whether it has the subscriber `{name}`; start, upgrade or remove that member",
+                    "{} does not say whether it has the subscriber `{name}`; start or remove that member",
                     member.name
                 )));
             };

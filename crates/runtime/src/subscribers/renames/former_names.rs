@@ -20,7 +20,7 @@ use crate::subscribers::cursors::records::{RecordKeys, unreadable};
 ///
 /// With `each = "cluster"`, this is a record in the journal, which a handover writes. A subscriber also rewrites its
 /// record unchanged before it delivers events that another name takes too. The record that was written last thus shows
-/// [which name has delivered last](super::turns). Earlier builds of Catga neither read nor write the record.
+/// [which name has delivered last](super::turns).
 ///
 /// With `each = "node"`, the ranges are in a [file](crate::subscribers::each_node::cursor_store).
 #[derive(Clone, PartialEq, Message)]

@@ -32,8 +32,7 @@ use crate::command::forward::question::PeerQuestion;
 use crate::views::provenance::Proof;
 use crate::views::stored_view::{CopyError, StoredView, on_thread, remove_copies};
 
-/// The name under which the requests of this protocol are sent to a member. An older build refuses them, as it refuses
-/// any question whose name it does not know.
+/// The name under which the requests of this protocol are sent to a member.
 pub(crate) const QUESTION: &str = "view-copy";
 
 /// One response carries at most this many bytes of a file. It is small, since forwarded commands share the connection.
@@ -246,11 +245,6 @@ impl Fetch<'_> {
             Ok(response) => Ok(response),
             Err(why @ (Unanswered::Silent | Unanswered::Stopping)) => {
                 Err(CopyError::Unavailable(why.to_string()))
-            }
-            // Report this as an older build. A build that knows this question answers it directly. Only an older build
-            // passes it on to its operator routes, and fails in this way if it serves no such routes.
-            Err(Unanswered::NoOperatorRoutes) => {
-                Err(CopyError::Unusable(Unanswered::OlderBuild.to_string()))
             }
             Err(why) => Err(CopyError::Unusable(why.to_string())),
         }

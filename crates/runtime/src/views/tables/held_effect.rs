@@ -34,9 +34,8 @@ pub(super) struct HeldEffect {
     /// an event with that tag.
     #[prost(fixed64, repeated, tag = "4")]
     pub(super) tags: Vec<u64>,
-    /// False if held effects may have tags that are in no entry's `tags`. That has two causes: the entry was written by
-    /// an earlier release, which stored no tags; or unlisted effects follow this one, and may have tags that no entry
-    /// records.
+    /// False if held effects may have tags that are in no entry's `tags`. That has two causes: the entry was stored
+    /// without tags; or unlisted effects follow this one, and may have tags that no entry records.
     #[prost(bool, tag = "5")]
     pub(super) has_tags: bool,
     /// True if there may be unlisted effects after this one.

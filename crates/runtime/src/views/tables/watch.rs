@@ -230,8 +230,6 @@ impl TableWatch {
     }
 
     /// Asks all peers about their tables, and returns the peers that are ahead of this node in the table of `outage`.
-    ///
-    /// A peer whose build is too old to report its tables is left out, since it may share the database that is down.
     async fn replacements(&self, peers: &dyn PeerCalls, outage: &Outage) -> Vec<Replacement> {
         let mut members = peers.members();
         members.retain(|member| member.name != self.commands.node.name);
@@ -243,10 +241,10 @@ impl TableWatch {
             |table: &TableProgress| table.name == outage.table && table.folded > outage.folded.0;
         let mut found = Vec::new();
         for (member, answer) in members.into_iter().zip(answers) {
-            let ReleaseAnswer::Announced { release, reason_to_yield, tables } = answer else {
+            let ReleaseAnswer::Announced { release, reason_to_yield, tables, .. } = answer else {
                 continue;
             };
-            if !tables.is_some_and(|report| report.working.iter().any(is_ahead)) {
+            if !tables.working.iter().any(is_ahead) {
                 continue;
             }
             found.push(Replacement {

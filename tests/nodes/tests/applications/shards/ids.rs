@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
+use catga::DataDir;
 use catga::applications::Sharded;
 use catga::host::Host;
-use catga::{Builder, DataDir, ENGINE_VERSION};
-use catga_runtime::Trails;
 use catga_testkit::Wait;
 use catga_tests::{TestCluster, copy_dir};
 
@@ -93,73 +92,36 @@ fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
     });
 }
 
-#[test]
-fn a_shard_that_begins_with_an_older_member_stays_usable_for_it() {
-    run(1, async |host| {
-        let shards = four().streams::<Counter>();
-        let calls = MemoryCalls::new();
-        let cluster = TestCluster::on_raft(&host, 1, 3);
-        let start = |number, version| {
-            let config = cluster.config(number).engine_version_max(version);
-            cluster.start_with(number, shard(&calls, &shards, 0), config)
+/// After a restore, repeated work must get the ids that a bank has seen already. `tests/golden/shards/hashed` is shard 0
+/// of four, and lacks the record by which sagas draw their ids.
+#[tokio::test]
+async fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
+    let root = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/shards"), root.path());
+    let start = async |shards: &Shards, dir: &str| {
+        let builder = shard(&MemoryCalls::new(), shards, 0).saga_id_salt(7);
+        let data = DataDir::new(root.path().join(dir)).segment_bytes(4096);
+        Box::pin(builder.data_dir(data).start()).await.expect("it starts")
+    };
+    let shards = keyed(Shards::hashed("accounts", 4)).streams::<Counter>();
+    let old = start(&shards, "hashed").await;
+
+    let id = act(&old, "0", Deed::CountNew).await.expect("a command draws its ids");
+    assert_eq!(shards.number_of(&id), Some(0));
+    assert_reports(&old, &[]);
+
+    let alone = start(&keyed(Shards::hashed("club", 1)), "alone").await;
+    for number in 0..10 {
+        let id = async |node: &Node| {
+            node.send(Pay("0".into(), Payer::Nobody)).key(format!("k{number}")).await
         };
-        let nodes =
-            tokio::try_join!(start(0, ENGINE_VERSION), start(1, ENGINE_VERSION), start(2, 6));
-        let nodes: [Node; 3] = nodes.expect("they start").into();
-        assert_eq!(format_of_identity(&nodes[0]).await, 1);
-    });
-}
-
-/// The builds before these ids support engine version 7, and read the formats up to 5.
-#[test]
-fn only_the_identity_of_a_hashed_shard_keeps_earlier_builds_out() {
-    run(1, async |host| {
-        let placed = keyed(Shards::placed("club", ["eu", "us"], |key| key.parse().ok()));
-        for (shards, format) in [(four(), 6), (keyed(Shards::hashed("club", 1)), 1), (placed, 1)] {
-            let nodes = start(&host, shards).await;
-            assert_eq!(format_of_identity(&nodes[0]).await, format);
-            assert_eq!(nodes[0].cluster().status().engine.supported, 7);
-        }
-    });
-}
-
-async fn format_of_identity(node: &Node) -> u8 {
-    let key = catga_core::StreamName::from_stored("catga.agenda/shard");
-    Trails(node).journal().record(&key).await.expect("readable").expect("recorded").value[0]
-}
-
-/// After a restore or a rollback, repeated work must get the ids that a bank has seen already.
-#[test]
-fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
-    run(1, async |host| {
-        let shards = four().streams::<Counter>();
-        let start = async |builder: Builder, dir: &str, version| {
-            let data = DataDir::new(dir).engine_version_max(version);
-            let builder = builder.host(host.clone()).saga_id_salt(7).data_dir(data);
-            Box::pin(builder.start()).await.expect("it starts")
-        };
-        let first = || shard(&MemoryCalls::new(), &shards, 0);
-        start(first(), "/old", 6).await.shutdown().await;
-        let old = start(first(), "/old", ENGINE_VERSION).await;
-        host.sleep(25 * 60 * MINUTE).await;
-        assert_eq!(old.cluster().status().engine.active, ENGINE_VERSION);
-
-        let id = act(&old, "0", Deed::CountNew).await.expect("a command draws its ids");
-        assert_eq!(shards.number_of(&id), Some(0));
-        assert_reports(&old, &[]);
-
-        let alone = shard(&MemoryCalls::new(), &keyed(Shards::hashed("club", 1)), 0);
-        let alone = start(alone, "/alone", ENGINE_VERSION).await;
-        for number in 0..10 {
-            let id = async |node: &Node| {
-                node.send(Pay("0".into(), Payer::Nobody)).key(format!("k{number}")).await
-            };
-            assert_eq!(id(&old).await.expect("an id"), id(&alone).await.expect("an id"));
-        }
-        assert_reports(&old, &[ADVICE]);
-        let undrawn = old.send(Pay("0".into(), Payer::Nobody)).key("k").await;
-        assert_ne!(undrawn.expect("an id"), DRAWN);
-    });
+        assert_eq!(id(&old).await.expect("an id"), id(&alone).await.expect("an id"));
+    }
+    assert_reports(&old, &[ADVICE]);
+    let undrawn = old.send(Pay("0".into(), Payer::Nobody)).key("k").await;
+    assert_ne!(undrawn.expect("an id"), DRAWN);
+    old.shutdown().await;
+    alone.shutdown().await;
 }
 
 #[test]

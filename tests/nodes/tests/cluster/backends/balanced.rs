@@ -8,7 +8,7 @@ use catga_tests::simulated_peers::CallFailure;
 use catga_tests::{TestCluster, leader, name};
 use futures_util::future::{join, join_all};
 
-use crate::backends::shared::Kind::{Former, Worker};
+use crate::backends::shared::Kind::{Unbalanced, Worker};
 use crate::backends::shared::{SECOND, contend, start};
 
 #[test]
@@ -125,14 +125,14 @@ fn a_lost_request_or_verdict_only_delays_the_command() {
 }
 
 #[test]
-fn balanced_nodes_work_beside_those_of_a_former_release() {
+fn balanced_nodes_work_beside_an_unbalanced_one() {
     run(1, async |host| {
-        let (cluster, nodes, runs) = start(&host, [Former, Worker, Worker]).await;
+        let (cluster, nodes, runs) = start(&host, [Unbalanced, Worker, Worker]).await;
         let calls = ["a", "b", "c"].map(|shelf| nodes[1].send(add(shelf)));
         assert_eq!(join_all(calls).await, [Ok(0), Ok(0), Ok(0)]);
         host.sleep(SECOND).await;
-        assert_eq!(runs.of("add"), ["node1"; 3]);
-        assert_eq!(runs.of("audit"), ["node1"; 3], "a former leader owns all subscribers");
+        assert_eq!(runs.of("add"), ["node2"; 3]);
+        assert_eq!(runs.of("audit"), ["node1"; 3], "an unbalanced leader owns all subscribers");
         cluster.log().elect(Some(2));
         assert_eq!(nodes[0].send(add("a")).await, Ok(1));
         assert_eq!(nodes[1].send(add("a")).await, Ok(2));

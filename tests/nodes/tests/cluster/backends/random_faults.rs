@@ -11,13 +11,13 @@ use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Look, add, sum};
 use futures_util::future::{join, join_all};
 
-use crate::backends::shared::Kind::{self, Api, Former, Worker};
+use crate::backends::shared::Kind::{self, Api, Unbalanced, Worker};
 use crate::backends::shared::start;
 
 #[test]
 fn each_command_counts_once_and_sees_all_that_was_acknowledged() {
     let clusters =
-        [[Worker; 3], [Api, Worker, Worker], [Api, Api, Worker], [Former, Worker, Worker]];
+        [[Worker; 3], [Api, Worker, Worker], [Api, Api, Worker], [Unbalanced, Worker, Worker]];
     for seed in 0..by_tier(12, 32) {
         let kinds = clusters[seed as usize % clusters.len()];
         let first = run_at_random(seed, kinds);
@@ -71,8 +71,8 @@ fn run_at_random(seed: u64, kinds: [Kind; 3]) -> (usize, Duration) {
                 let unknown = [UnknownAppend::Lost, UnknownAppend::Committed];
                 match host.random() % 5 {
                     0 => cluster.log().elect(None),
-                    // The leader of a former release has a Raft log, in which it applies first.
-                    1 if kinds[0] != Former || cluster.log().leader() != Some(node) => {
+                    // An unbalanced leader has a Raft log, in which it applies first.
+                    1 if kinds[0] != Unbalanced || cluster.log().leader() != Some(node) => {
                         cluster.log().set_lagging(node, true);
                     }
                     2 => cluster.log().set_unknown_appends(node, unknown),

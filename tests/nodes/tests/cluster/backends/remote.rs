@@ -9,7 +9,7 @@ use catga_tests::shop::{Add, Ping, Runs, Sum, add, api, sum, worker};
 use catga_tests::{TestCluster, fault, name};
 use futures_util::future::join;
 
-use crate::backends::shared::Kind::{Api, Former, Worker};
+use crate::backends::shared::Kind::{Api, Unbalanced, Worker};
 use crate::backends::shared::{SECOND, contend, start, start_node};
 
 #[test]
@@ -62,9 +62,9 @@ fn a_call_waits_for_a_worker_until_its_deadline() {
 }
 
 #[test]
-fn a_leader_of_a_former_release_gets_the_commands_of_a_node_without_handlers() {
+fn an_unbalanced_leader_gets_the_commands_of_a_node_without_handlers() {
     run(1, async |host| {
-        let (_cluster, nodes, runs) = start(&host, [Former, Api, Former]).await;
+        let (_cluster, nodes, runs) = start(&host, [Unbalanced, Api, Unbalanced]).await;
         assert_eq!(nodes[1].send(add("a")).await, Ok(0));
         assert_eq!(runs.of("add"), ["node1"]);
     });

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga_testkit::VirtualHost;
-use catga_tests::altered::{Alteration::FormerRelease, Altered};
 use catga_tests::shop::{Runs, add, api, worker};
 use catga_tests::{NAMES, TestCluster};
 
@@ -17,8 +16,8 @@ pub(crate) enum Kind {
     Worker,
     /// Balanced, without handlers of commands.
     Api,
-    /// With all handlers, of a release without balanced execution.
-    Former,
+    /// Not balanced, with all handlers.
+    Unbalanced,
 }
 
 pub(crate) async fn start_node(
@@ -31,11 +30,7 @@ pub(crate) async fn start_node(
     match kind {
         Kind::Worker => cluster.start(number, worker().balanced()).await,
         Kind::Api => cluster.start(number, api(Catga::builder())).await,
-        Kind::Former => {
-            let builder = cluster.assign(number, worker());
-            let builder = builder.backend(Altered(cluster.backend(number), FormerRelease));
-            Box::pin(builder.start()).await.expect("a node starts")
-        }
+        Kind::Unbalanced => cluster.start(number, worker()).await,
     }
 }
 

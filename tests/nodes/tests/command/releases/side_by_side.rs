@@ -7,7 +7,6 @@ mod tills;
 use catga::{FaultCode, MembershipError};
 use catga_testkit::run;
 use catga_tests::name;
-use futures_util::future::join3;
 
 use self::fleet::{Fleet, LOGS, Log};
 use self::tills::{Parts, Pay, SCHEMAS, second};
@@ -187,20 +186,5 @@ fn a_leader_without_handlers_leaves_the_commands_to_the_older_worker() {
             assert!(!reader.health().ready && !reader.cluster().status().is_leader);
         };
         Box::pin(fleet.under_load(steps)).await;
-    });
-}
-
-#[test]
-fn no_schema_begins_beside_a_build_that_announces_nothing() {
-    run(7, async |host| {
-        let fleet = Fleet::new(&host, Log::Raft, WHOLE);
-        join3(fleet.start_former_build(0), fleet.start(1, 1), fleet.start(2, 1)).await;
-        fleet.node(1).cluster().lead(name(1)).await.expect("it leads");
-        // Longer than a silent member counts.
-        fleet.pass(6).await;
-        assert!(fleet.node(1).send(Pay(0)).await.is_err());
-        fleet.replace(0, 1).await;
-        assert_eq!(fleet.node(1).send(Pay(0)).await, Ok(100));
-        assert_writes(&fleet, 1, 1).await;
     });
 }

@@ -90,7 +90,7 @@ impl Audience {
             durable: journal.guarantees().survives > Survives::Nothing,
             restored_from: Lineage::read(journal).await?.restores(),
             forgotten_upto: journal.forgotten_upto().0,
-            handed_over: Some(origin::handed_over(journal).await?),
+            handed_over: origin::handed_over(journal).await?,
             taken_back: origin::taken_back(journal).await?,
             parted_from: origin::parted_from(calls, caller).await?,
             shard: self.shard.as_ref().map(|own| own.identity()),

@@ -43,10 +43,8 @@ impl CalleeJob<'_> {
     pub(super) async fn record_begin(&self) -> Result<bool, Fault> {
         let node = &self.node.context;
         let name = self.message.message.name;
-        // Nodes of earlier builds read this text, and leave the job alone for the time of one attempt. The line break
-        // keeps them from taking the name for their own, as after a rollback of this node.
-        let end = if node.peers.is_some() { "\n" } else { "" };
-        let note = format!("{} {}{end}", node.host.wall_ms(), node.name);
+        // The note shows afterwards whether the effect under the key is that of this request.
+        let note = format!("{} {}", node.host.wall_ms(), node.name);
         let answer = RecordedAnswer::Reply(note.clone().into());
         self.claim_key(JobMark::HandlerBegun, answer, None).await?;
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
+use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::{
@@ -76,12 +76,8 @@ pub(crate) async fn find(
 
     let mut after = 0;
     if common > 0 {
-        match query::last_seen(link, calls, common).await {
-            Ok(seen) => after = start_of_search(seen, journal.incarnation()),
-            // The callee runs an earlier build, so the whole history is read.
-            Err(fault) if fault.code() == FaultCode::NoHandler => {}
-            Err(fault) => return Err(fault),
-        }
+        let seen = query::last_seen(link, calls, common).await?;
+        after = start_of_search(seen, journal.incarnation());
     }
 
     let restored = position(incarnation, common);

@@ -150,9 +150,6 @@ impl Author for CommandAuthor<'_, '_, '_> {
         requires_tag: bool,
     ) -> Result<(), Unproposed> {
         let attempt = &mut *self.attempt;
-        if let RecordedAnswer::Reply(reply) = &self.recorded {
-            attempt.run.path.versions.check_reply_to(&attempt.run.call, reply)?;
-        }
         if let Some(forwarded) = &mut attempt.run.call.forwarded {
             forwarded.proposed = self.recorded.clone();
         }

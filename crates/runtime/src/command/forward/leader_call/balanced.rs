@@ -27,16 +27,6 @@ use crate::command::forward::{
 /// before it sends an extra request to ask whether the leader has applied the effect too.
 const RESPONSE_WAIT: Duration = Duration::from_millis(10);
 
-/// What a balanced follower does with a command, after it has asked for the head of the leader.
-pub(crate) enum NextStep {
-    /// Catch up to this head, and run the handler on this node.
-    RunHere(LeaderHead),
-    /// Send the command to the leader, because the leader's release does not support balanced execution.
-    ForwardToLeader,
-    /// No head arrived. Choose the next target, and ask again.
-    AskAgain,
-}
-
 impl<'a> LeaderCall<'a> {
     /// Keeps the call from getting ahead of the leader: an effect that this node has applied ends the call only once
     /// the leader has applied it too. [`Balancer::wait_for_leader`] says why.
@@ -92,7 +82,8 @@ impl<'a> LeaderCall<'a> {
         }
     }
 
-    /// Asks `leader` for its head, and whether it has the handler of `command`.
+    /// Asks `leader` for its head, and whether it has the handler of `command`. Returns `None` if no head has arrived:
+    /// the caller then chooses the next target, and asks again.
     ///
     /// # Errors
     /// [`Resolution::Applied`] if this node applies the effect of an earlier attempt meanwhile.
@@ -101,7 +92,7 @@ impl<'a> LeaderCall<'a> {
         balancer: &Balancer,
         leader: &NodeName,
         command: &str,
-    ) -> Result<NextStep, Resolution> {
+    ) -> Result<Option<LeaderHead>, Resolution> {
         let balance = balancer.balance.as_ref().expect("only a balanced node asks for the head");
         let asked_at = self.context.host.now();
         let request = head_request(command, self.until.saturating_sub(asked_at));
@@ -111,15 +102,11 @@ impl<'a> LeaderCall<'a> {
         let why = match response.map(ForwardResponse::decode) {
             Ok(Ok(ForwardResponse::Head(head))) => {
                 balancer.note_head(&head, asked_at);
-                return Ok(NextStep::RunHere(head));
-            }
-            // A release without balanced execution rejects the request, whose kind it does not know.
-            Ok(Ok(ForwardResponse::Failed { retry: false, .. })) => {
-                return Ok(NextStep::ForwardToLeader);
+                return Ok(Some(head));
             }
             Ok(Ok(ForwardResponse::NotLeader { term, leader: named })) => {
                 self.redirected(leader, term, named);
-                return Ok(NextStep::AskAgain);
+                return Ok(None);
             }
             Ok(Ok(ForwardResponse::Failed { fault, .. })) => fault.message().to_owned(),
             Ok(Ok(_)) => "its response belongs to another request".to_owned(),
@@ -128,7 +115,7 @@ impl<'a> LeaderCall<'a> {
         };
         // Asking for the head records nothing, so the outcome is `NotExecuted` even if the response was lost.
         self.retry(Outcome::NotExecuted, format!("{leader} did not report its head: {why}"));
-        Ok(NextStep::AskAgain)
+        Ok(None)
     }
 
     /// Sends `order` to `leader` once, and returns the leader's verdict.

@@ -12,9 +12,7 @@ use bytes::Bytes;
 use catga_core::{Context, HashKey, MessageId, ReceiptRecord, StreamName, Timestamp};
 
 use crate::command::admission::{PayloadHashes, key_retention_ms};
-use crate::command::forward::wire::{
-    self, Body, CHECKS_COMMAND_VERSIONS, Placement, VERSION, encode_for,
-};
+use crate::command::forward::wire::{self, Body, Placement, encode};
 use crate::command::ids::session::{KEPT_MAX, SessionAcks};
 use crate::command::sends::Cause;
 
@@ -23,18 +21,17 @@ use crate::command::sends::Cause;
 pub(crate) struct ForwardedCommand {
     pub(crate) name: String,
     pub(crate) payload: Bytes,
-    /// The version of the command's schema; zero if the sender's build is too old to send one.
+    /// The version of the command's schema.
     pub(crate) version: u32,
     /// Identifies the build of the sender; zero if unknown.
     pub(crate) build: u64,
-    /// The hashes by which a retry of the command is recognized. An older build sends none, and the receiver then
-    /// hashes the payload.
-    pub(crate) hashes: Option<PayloadHashes>,
+    /// The hashes by which a retry of the command is recognized.
+    pub(crate) hashes: PayloadHashes,
     /// For a command with `Private` fields: hashes that depend on the journal's secret. The effect records them in
     /// place of `hashes`, which would let a reader test guesses of those fields.
     pub(crate) keyed_hashes: Option<PayloadHashes>,
-    /// The key for `tx.new_id()`; `None` from an older build.
-    pub(crate) id_key: Option<HashKey>,
+    /// The key for `tx.new_id()`.
+    pub(crate) id_key: HashKey,
     pub(crate) id: MessageId,
     /// The wall time at the sender, which the handler sees as `tx.now()`.
     pub(crate) at: Timestamp,
@@ -55,9 +52,9 @@ pub(crate) struct OutgoingCommand<'a> {
     pub(crate) name: &'a str,
     pub(crate) payload: &'a Bytes,
     pub(crate) version: SentVersion,
-    pub(crate) hashes: Option<PayloadHashes>,
+    pub(crate) hashes: PayloadHashes,
     pub(crate) keyed_hashes: Option<PayloadHashes>,
-    pub(crate) id_key: Option<HashKey>,
+    pub(crate) id_key: HashKey,
     pub(crate) id: MessageId,
     pub(crate) at: Timestamp,
     pub(crate) acks: SessionAcks,
@@ -74,10 +71,6 @@ pub(crate) struct SentVersion {
     pub(crate) version: u32,
     /// Identifies the build of the sender; zero if unknown.
     pub(crate) build: u64,
-    /// True if a past schema of the command would decode the payload as a different value. An older build ignores
-    /// `version` and could misread the payload, so the request then demands a newer protocol version, which makes such
-    /// a build refuse it.
-    pub(crate) is_ambiguous: bool,
 }
 
 impl OutgoingCommand<'_> {
@@ -85,17 +78,6 @@ impl OutgoingCommand<'_> {
     pub(crate) fn encode(self, remaining: Duration) -> Bytes {
         let context = self.context;
         let text = |text: &Option<Arc<str>>| text.as_ref().map(ToString::to_string);
-
-        // An idempotency key is scoped to its owner, who may differ from the principal. An older leader does not know
-        // the field `caller`, and always scopes the key by `principal`. So send the key's owner in `principal`, and the
-        // true principal in `caller`.
-        let principal = if context.key.is_some() && context.key_owner.is_some() {
-            context.owner_of_key().map(str::to_owned)
-        } else {
-            text(&context.principal)
-        };
-        let caller = text(&context.key_owner)
-            .map(|key_owner| wire::Caller { principal: text(&context.principal), key_owner });
 
         let command = wire::Command {
             name: self.name.to_owned(),
@@ -108,17 +90,16 @@ impl OutgoingCommand<'_> {
             key_retention_ms: key_retention_ms(context),
             correlation: text(&context.correlation),
             causation: context.causation.map(Into::into),
-            principal,
+            principal: text(&context.principal),
             grants: context.grants.iter().map(str::to_owned).collect(),
-            caller,
+            key_owner: text(&context.key_owner),
             tenant: text(&context.tenant),
             trace: context.trace.map(Into::into),
             trace_state: text(&context.trace_state),
             after: context.after.map(Into::into),
-            payload_hash: self.hashes.map(|hashes| hashes.exact),
-            digest: self.hashes.map(|hashes| hashes.digest),
+            hashes: Some(self.hashes),
             keyed_hashes: self.keyed_hashes,
-            id_key: self.id_key.map(Into::into),
+            id_key: Some(self.id_key.into()),
             placement: self.placement.into(),
             is_rejectable: self.is_rejectable,
             version: self.version.version,
@@ -128,10 +109,7 @@ impl OutgoingCommand<'_> {
                 Box::new(wire::ReceiptRecord { key: key.to_string(), value: value.clone() })
             }),
         };
-
-        // The newer protocol is demanded only where needed, so that older builds can still run all other commands.
-        let protocol = if self.version.is_ambiguous { CHECKS_COMMAND_VERSIONS } else { VERSION };
-        encode_for(protocol, Body::Command(command), remaining)
+        encode(Body::Command(command), remaining)
     }
 }
 
@@ -156,12 +134,8 @@ impl ForwardedCommand {
             (command.key_retention_ms > 0).then(|| Duration::from_millis(command.key_retention_ms));
         context.correlation = text(command.correlation);
         context.causation = command.causation.map(Into::into);
-        if let Some(caller) = command.caller {
-            context.principal = text(caller.principal);
-            context.key_owner = Some(caller.key_owner.into());
-        } else {
-            context.principal = text(command.principal);
-        }
+        context.principal = text(command.principal);
+        context.key_owner = text(command.key_owner);
         context.grants = command.grants.into_iter().collect();
         context.tenant = text(command.tenant);
         context.trace = command.trace.map(Into::into);
@@ -173,18 +147,14 @@ impl ForwardedCommand {
             Arc::new(ReceiptRecord { key, value: receipt.value })
         });
 
-        let hashes = match (command.payload_hash, command.digest) {
-            (Some(exact), Some(digest)) => Some(PayloadHashes { exact, digest }),
-            _ => None,
-        };
         Ok(Self {
             name: command.name,
             payload: command.payload,
             version: command.version,
             build: command.build,
-            hashes,
+            hashes: command.hashes.ok_or("it has no hashes")?,
             keyed_hashes: command.keyed_hashes,
-            id_key: command.id_key.map(Into::into),
+            id_key: command.id_key.ok_or("it has no key for new ids")?.into(),
             id,
             at: Timestamp::from_millis(command.at_ms),
             acks: SessionAcks { low_water: command.low_water, kept: command.kept },

@@ -71,8 +71,7 @@ fn is_allowed_condition(effect: &Effect, condition: &Condition) -> bool {
 
 /// True for the records and streams of jobs and subscribers, which a follower may write without a handler.
 ///
-/// Do not extend this list: during an upgrade, a leader of an older build would reject the new prefix. Put a new kind
-/// of record below `catga.agenda/` instead.
+/// A new kind of record belongs below `catga.agenda/`.
 fn is_of_job_or_subscriber(key: &StreamName) -> bool {
     let kind_and_rest = key.as_str().strip_prefix("catga.").and_then(|rest| rest.split_once('/'));
     matches!(

@@ -25,13 +25,13 @@ pub(crate) struct Completed {
     /// True if the responding node has already exported the stages as spans of a trace.
     #[prost(bool, tag = "6")]
     pub(crate) stages_exported: bool,
-    /// `None` if the command has no past schemas, or if an older build responds.
+    /// `None` if the command has no past schemas.
     #[prost(message, optional, tag = "7")]
     pub(crate) version: Option<AnswerVersion>,
     /// Identifies the executable and the type that have written the payload; zero if unknown.
     #[prost(fixed64, tag = "8")]
     pub(crate) build: u64,
-    /// The code of a rejection; `None` from an older build.
+    /// The code of a rejection; `None` for a reply, and for a rejection that was recorded without its code.
     #[prost(string, optional, tag = "9")]
     pub(crate) code: Option<String>,
 }

@@ -73,7 +73,7 @@ pub(crate) struct Ordered {
 /// The variants of [`Verdict`](catga_engine::Verdict), with one for each reason why an effect is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum VerdictKind {
-    /// Never sent. A kind that this build does not know is read as this one.
+    /// Never sent. An unknown kind is read as this one.
     Unknown = 0,
     Counted = 1,
     Duplicate = 2,

@@ -34,8 +34,6 @@ pub(crate) struct Command {
     pub(crate) correlation: Option<String>,
     #[prost(message, optional, tag = "9")]
     pub(crate) causation: Option<Id>,
-    /// Usually the principal. If the command has an idempotency key whose owner is not the principal, this is the owner
-    /// instead, because an older leader skips `caller` and scopes the key by this field.
     #[prost(string, optional, tag = "10")]
     pub(crate) principal: Option<String>,
     #[prost(string, optional, tag = "11")]
@@ -45,26 +43,23 @@ pub(crate) struct Command {
     /// The position that the caller has seen, and that the handler must see too.
     #[prost(message, optional, tag = "13")]
     pub(crate) after: Option<Position>,
-    /// The hash of the original payload. It is sent because `payload` may have been encoded again, to other bytes.
-    #[prost(fixed64, optional, tag = "14")]
-    pub(crate) payload_hash: Option<u64>,
-    /// A hash of the original payload that ignores the order of its elements.
-    #[prost(fixed64, optional, tag = "15")]
-    pub(crate) digest: Option<u64>,
+    /// The hashes of the original payload. They are sent because `payload` may have been encoded again, to other bytes.
+    #[prost(message, optional, tag = "32")]
+    pub(crate) hashes: Option<PayloadHashes>,
     #[prost(string, repeated, tag = "16")]
     pub(crate) grants: Vec<String>,
-    /// Set if the context names the owner of the key separately. The receiver then ignores `principal`.
-    #[prost(message, optional, tag = "17")]
-    pub(crate) caller: Option<Caller>,
+    /// The name by which the idempotency key is scoped, if the context has one beside the principal.
+    #[prost(string, optional, tag = "31")]
+    pub(crate) key_owner: Option<String>,
     #[prost(enumeration = "Placement", tag = "18")]
     pub(crate) placement: i32,
-    /// True if an overloaded node may reject the command early. Older builds never set it.
+    /// True if an overloaded node may reject the command early.
     #[prost(bool, tag = "19")]
     pub(crate) is_rejectable: bool,
-    /// How long the idempotency key is kept; zero for the default. Set only once all members support this field.
+    /// How long the idempotency key is kept; zero for the default.
     #[prost(uint64, tag = "20")]
     pub(crate) key_retention_ms: u64,
-    /// The version of the command's schema; zero from an older build.
+    /// The version of the command's schema.
     #[prost(uint32, tag = "24")]
     pub(crate) version: u32,
     /// Set if a job has called the command: the event or command that led to that job. The command's sends inherit this
@@ -76,14 +71,14 @@ pub(crate) struct Command {
     pub(crate) build: u64,
     #[prost(string, optional, tag = "27")]
     pub(crate) trace_state: Option<String>,
-    /// The key for `tx.new_id()`; `None` from an older build.
+    /// The key for `tx.new_id()`.
     #[prost(message, optional, tag = "28")]
     pub(crate) id_key: Option<EncodedKey>,
     /// For a command with `Private` fields: hashes that depend on the journal's secret. The effect records them in
-    /// place of `payload_hash` and `digest`. Set only once all members support this field.
+    /// place of `hashes`.
     #[prost(message, optional, tag = "29")]
     pub(crate) keyed_hashes: Option<PayloadHashes>,
-    /// Set if the command is a send or a step of another application. An older build records the command without it.
+    /// Set if the command is a send or a step of another application.
     #[prost(message, optional, boxed, tag = "30")]
     pub(crate) receipt: Option<Box<ReceiptRecord>>,
 }
@@ -109,15 +104,6 @@ pub(crate) enum Placement {
     Any = 1,
     /// After a conflict, the leader has chosen the receiver to run all commands on this command's stream for a while.
     Queue = 2,
-}
-
-/// The principal of a command, and the name by which its idempotency key is scoped.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct Caller {
-    #[prost(string, optional, tag = "1")]
-    pub(crate) principal: Option<String>,
-    #[prost(string, tag = "2")]
-    pub(crate) key_owner: String,
 }
 
 /// A [`MessageId`](catga_core::MessageId).

@@ -1,8 +1,8 @@
 //! The protobuf messages with which any member reports its release or its wall clock, or answers a named question.
 //!
-//! These responses are not wrapped in a [`Response`](super::Response). But an older build or a stopped node sends a
-//! `Response` with a fault instead, and the reader must be able to tell the two apart. So no response in this file may
-//! use a tag that `Response` uses.
+//! These responses are not wrapped in a [`Response`](super::Response). But a stopped node sends a `Response` with a
+//! fault instead, and the reader must be able to tell the two apart. So no response in this file may use a tag that
+//! `Response` uses.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};
@@ -18,27 +18,11 @@ pub(crate) struct ReleaseResponse {
     /// Why the member would give up the leadership at once; `None` if it can lead.
     #[prost(string, optional, tag = "14")]
     pub(crate) reason_to_yield: Option<String>,
-    /// `None` from an older build.
-    #[prost(message, optional, tag = "20")]
-    pub(crate) subscribers: Option<SubscriberNames>,
-    /// `None` from an older build.
-    #[prost(message, optional, tag = "25")]
-    pub(crate) tables: Option<TableReport>,
-}
-
-/// The subscribers with `each = "cluster"` that a member has.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct SubscriberNames {
-    #[prost(string, repeated, tag = "1")]
-    pub(crate) names: Vec<String>,
-    /// Always true; only peers with protocol 1.1 read it. If it were false, such a peer would store each queue of dead
-    /// letters as one record.
-    #[prost(bool, tag = "2")]
-    pub(crate) reads_queue_changes: bool,
-    /// Always true; only peers with protocol 1.1 read it. If it were false, such a peer would pause a subscriber once
-    /// `limits.parked` events are parked.
-    #[prost(bool, tag = "3")]
-    pub(crate) reads_parked_ranges: bool,
+    /// The names of the member's subscribers with `each = "cluster"`.
+    #[prost(string, repeated, tag = "21")]
+    pub(crate) subscribers: Vec<String>,
+    #[prost(message, required, tag = "25")]
+    pub(crate) tables: TableReport,
 }
 
 /// The response to [`Body::WallClock`](super::Body::WallClock).
@@ -75,7 +59,6 @@ pub(crate) struct QuestionResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 pub(crate) enum Refusal {
     Unreadable = 0,
-    UnknownQuestion = 1,
     NoResponder = 2,
     Stopping = 3,
     TooLarge = 4,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use catga_broker::{BrokerMessage, CommandRow};
+use catga_broker::BrokerMessage;
 use catga_core::{Fault, NewEvent, Person, RecordedEvent, StagedPerson, StreamName, person_id};
 use catga_engine::RecordWrite;
 use serde::{Deserialize, Serialize};
@@ -25,12 +25,8 @@ use crate::command::people::keys::{
 /// The name of the event that keeps a failed message.
 pub(crate) const FAILED: &str = "catga.inbox.failed";
 
-/// The newest version of the event's payload. Only a row with options, such as a delay, is stored in it. An earlier
-/// build would retry that row without its options, and refuses this version.
+/// The version of the event's payload. Stored events of version 1 have the same fields.
 const SCHEMA: u32 = 2;
-
-/// The version for all other messages. Its fields are the same.
-const SCHEMA_WITHOUT_OPTIONS: u32 = 1;
 
 /// The maximum size of the event's payload, not counting the growth of an encrypted body. It equals the upper bound of
 /// `limits.answer_bytes`.
@@ -51,7 +47,7 @@ pub(crate) struct FailedMessage {
     /// The id of the made-up person with whose key the body is encrypted; `None` if the body is plain.
     pub(crate) person: Option<String>,
     /// The text from which the ids of the command's sends derive. A retry reuses it, and so gets the same ids. `None`
-    /// if an earlier message with the same id has used that text, or if an earlier build has written the event.
+    /// if an earlier message with the same id has used that text, or if the event was stored without it.
     pub(crate) origin: Option<String>,
 }
 
@@ -103,8 +99,7 @@ enum Body {
     Text(String),
     /// Any other plain body.
     Bytes(Vec<u8>),
-    /// A body that is encrypted with the key of `person`. An earlier build cannot decode this variant, so a retry on
-    /// such a build fails, and the dead letter stays.
+    /// A body that is encrypted with the key of `person`.
     Encrypted { person: String, base64: String },
 }
 
@@ -179,8 +174,6 @@ impl FailedMessage {
         let Self { message, attempts, error, partition, person, origin } = self;
         // Base64 makes an encrypted body a third larger.
         let bytes_max = if person.is_some() { BYTES_MAX / 3 * 4 } else { BYTES_MAX };
-        let options = message.as_ref().and_then(|message| message.attribute(CommandRow::OPTIONS));
-        let schema = if options.is_some() { SCHEMA } else { SCHEMA_WITHOUT_OPTIONS };
         let message = message.map(|message| StoredMessage::of(message, person));
         let mut payload =
             Payload { message, attempts, error: shortened(&error), partition, origin };
@@ -193,7 +186,7 @@ impl FailedMessage {
         }
 
         let payload = bytes.into();
-        NewEvent { stream, name: FAILED.into(), schema, tags: Vec::new(), payload }
+        NewEvent { stream, name: FAILED.into(), schema: SCHEMA, tags: Vec::new(), payload }
     }
 
     /// Decodes the failed message that `event` keeps. An encrypted body stays encrypted.

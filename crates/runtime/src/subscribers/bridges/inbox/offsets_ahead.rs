@@ -21,7 +21,7 @@ use crate::subscribers::is_settled;
 const PAGE: usize = 128;
 
 /// The topic that an inbox reads, and the commands that it runs. The journal stores this for each inbox, so that a
-/// seemingly new inbox can tell whether it may be a renamed one. Earlier builds have not stored it.
+/// seemingly new inbox can tell whether it may be a renamed one. Older records of inboxes lack it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TakenTopic {
     /// The name of the topic, without the addresses of its brokers.

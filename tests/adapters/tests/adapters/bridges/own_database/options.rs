@@ -142,9 +142,11 @@ async fn invalid_options_fail_the_transaction_and_name_their_cause() {
 }
 
 #[tokio::test]
-async fn no_call_is_ambiguous_even_if_an_earlier_release_applies_its_schema_again() {
-    let db = Database::start().await;
+async fn no_call_is_ambiguous_once_the_first_schema_is_replaced() {
+    let db = Database::without_schema();
     db.run(FIRST_SCHEMA).await;
+    db.run("delete from catga.commands").await;
+    db.run(Postgres::COMMANDS_SQL).await;
     let client = db.client().await;
     for name in ["", "::text", "::varchar"] {
         for body in ["", "::text", "::varchar", "::bytea", "::json", "::jsonb"] {
@@ -162,24 +164,17 @@ async fn no_call_is_ambiguous_even_if_an_earlier_release_applies_its_schema_agai
 }
 
 #[tokio::test]
-async fn an_earlier_release_leaves_a_row_with_options_and_the_later_rows_of_its_key() {
+async fn a_plain_consumer_leaves_a_row_with_options_and_the_later_rows_of_its_key() {
     let db = Database::start().await;
     db.run(&books(1, 1)).await;
     db.run(&book_with(5, "'1'", "named => 'n'")).await;
     db.run(&book_with(6, "null", "concurrency => 1, concurrency_key => 'k'")).await;
     db.run(&books(11, 12)).await;
 
-    // An earlier release reads its rows with this function.
-    let poll =
-        "select body::json->>'number' from catga.poll('in', true, 0, null, '{}', 100, 10000)";
-    assert_eq!(db.run(poll).await, "1 12");
     let rows = db.commands().consume().await.expect("connected");
     let read =
         rows.take(2).map(|row| row.expect("a row").message.json::<Book>().expect("JSON").number);
     assert_eq!(read.collect::<Vec<_>>().await, [1, 12]);
-    db.run(FIRST_SCHEMA).await;
-    let numbers = db.run(poll).await;
-    assert!(!numbers.contains(['5', '6']), "{numbers}");
 }
 
 #[tokio::test]
@@ -207,7 +202,7 @@ async fn the_first_rows_with_options_stay_readable() {
 }
 
 #[tokio::test]
-async fn a_dead_letter_keeps_its_options_in_a_version_that_an_earlier_release_refuses() {
+async fn a_dead_letter_keeps_its_options() {
     let db = Database::start().await;
     let dir = tempfile::tempdir().expect("a directory");
     let start =
@@ -218,10 +213,6 @@ async fn a_dead_letter_keeps_its_options_in_a_version_that_an_earlier_release_re
     db.run(&book_with(2, "'k'", "after => null")).await;
     wait_until_letters(&node, IN, 2).await;
     db.wait_until_taken().await;
-    let failed = node.events().named("catga.inbox.failed").page(10).await.expect("a page").events;
-    let mut versions: Vec<_> = failed.iter().map(|event| event.schema).collect();
-    versions.sort_unstable();
-    assert_eq!(versions, [1, 2]);
     node.shutdown().await;
 
     let node = start(db.inbox()).await;

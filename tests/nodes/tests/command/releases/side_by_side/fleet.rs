@@ -9,7 +9,6 @@ use catga::prelude::*;
 use catga::{Builder, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
-use catga_tests::altered::{Alteration::FormerRelease, Altered};
 use catga_tests::{TestCluster, name};
 use futures_util::future::{join, join_all};
 
@@ -69,14 +68,6 @@ impl Fleet {
     fn builder(&self, number: usize, release: usize) -> Builder {
         let builder = builder(release, self.parts[number]);
         if self.log == Log::BalancedRaft { builder.balanced() } else { builder }
-    }
-
-    /// Starts the first release on Raft, as a build that announces no schemas.
-    pub(super) async fn start_former_build(&self, number: usize) {
-        let builder = self.cluster.assign(number, builder(0, self.parts[number]));
-        let backend = Altered(self.cluster.config(number), FormerRelease);
-        let node = Box::pin(builder.backend(backend).start()).await;
-        self.serve(number, node.expect("a node starts"));
     }
 
     pub(super) fn node(&self, number: usize) -> Node {

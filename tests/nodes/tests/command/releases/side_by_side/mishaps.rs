@@ -8,7 +8,6 @@ use catga::prelude::*;
 use catga::{Builder, FaultCode};
 use catga_host::Host;
 use catga_testkit::run;
-use catga_tests::altered::Alteration::Refusing;
 use catga_tests::altered::{Altered, Transfers};
 use catga_tests::name;
 use futures_util::future::{join, join3};
@@ -75,7 +74,7 @@ fn an_older_node_that_cannot_take_the_leadership_still_holds_the_events_back() {
         let fleet = Fleet::new(&host, Log::Raft, WHOLE);
         let transfers = Arc::new(Transfers::default());
         let start_newer = async |number: usize| {
-            let backend = Altered(fleet.cluster.config(number), Refusing(transfers.clone()));
+            let backend = Altered(fleet.cluster.config(number), transfers.clone());
             let builder = with_chores(&fleet, number, 1, &Arc::default()).name(name(number));
             let node = Box::pin(builder.backend(backend).start()).await;
             fleet.serve(number, node.expect("a node starts"));
