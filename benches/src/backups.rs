@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use catga::Builder;
+use catga::admin::Backups;
 use catga::host::Host;
 use catga::prelude::*;
 use catga::tools::{self, Which};
-use catga::{Backups, Builder};
 use catga_sqlite::Sqlite;
 use catga_virtual_host::SkippingHost;
 use futures_util::future::try_join_all;

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use catga::StartError;
+use catga::history::Events;
 use catga::prelude::*;
-use catga::{Events, StartError};
 use harness::{Figures, Goal, Options};
 
 use super::{Results, for_each, fresh_dir, single_row};

@@ -1,10 +1,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::backend::journal::Journal;
+use catga::backend::{Backend, Parts};
 use catga::host::Host;
-use catga::journal::Journal;
 use catga::prelude::*;
-use catga::{Backend, DataDir, NodeName, Parts, StartError, StreamName};
+use catga::{DataDir, NodeName, StartError, StreamName};
 use parking_lot::Mutex;
 
 /// Size of an event's note.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use catga::journal::{Filter, Journal};
+use catga::backend::journal::{Filter, Journal};
 use catga::{Node, Offset, StreamName};
 use harness::{
     Figures, Goal, Latency, Options, Report, Row, SharedLatency, folder, process_count, resident_mb,

@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::sync::mpsc;
 
 use anyhow::Result;
-use catga::{Call, Catga, Layer, Rate};
+use catga::resilience::Rate;
+use catga::{Call, Catga, Layer};
 use tokio::runtime::Runtime;
 
 use super::cases::{Batch, Run};

@@ -65,9 +65,9 @@ pub(crate) enum Status {
 
 #[derive(Clone, Debug, PartialEq, Eq, DomainError, Serialize, Deserialize)]
 pub(crate) enum OrderError {
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound,
-    #[refusal(code = "order.no-quantity", kind = Invalid)]
+    #[rejection(code = "order.no-quantity", kind = Invalid)]
     NoQuantity,
 }
 

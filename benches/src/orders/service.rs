@@ -1,7 +1,8 @@
 use std::path::Path;
 
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Builder, Layer, StartError};
+use catga::{Builder, Layer, StartError};
 
 use super::book::OrderBook;
 use super::layers::{Counted, NoOp};

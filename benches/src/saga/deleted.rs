@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
+use catga::backend::Backend;
+use catga::backend::journal::Journal;
 use catga::host::TokioHost;
-use catga::journal::Journal;
-use catga::{Backend, Catga, DataDir, OnDisk};
+use catga::{Catga, DataDir, OnDisk};
 use catga_core::{AttemptId, MessageId, NodeName, SessionId, StreamName};
 use catga_engine::{Directive, Effect, RecordWrite, Verdict};
 use harness::{Figures, Options, Row, bytes_in};
@@ -157,7 +158,7 @@ async fn fire_timers(dir: &Path, numbers: Range<u64>) -> Result<Figures> {
 struct Writer<'a> {
     journal: &'a dyn Journal,
     last: MessageId,
-    in_flight: VecDeque<catga::journal::Pending>,
+    in_flight: VecDeque<catga::backend::journal::Pending>,
 }
 
 impl<'a> Writer<'a> {

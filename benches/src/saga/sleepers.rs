@@ -5,7 +5,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use catga::{Catga, Node, OnDisk, SagaState};
+use catga::status::SagaState;
+use catga::{Catga, Node, OnDisk};
 use harness::{Figures, Measurement, Options, Row, bytes_in, take_turns};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;

@@ -50,7 +50,8 @@ pub(crate) fn serve(subject: Subject) -> Result<()> {
             Subject::Member => {
                 let name = format!("function-{:016x}", TokioHost::current().random());
                 let builder = orders::with_service(Catga::builder()).name(name);
-                builder.nats(Nats::from_env()?).start().await?
+                let nats = Nats::from_variables(&catga::Environment::of_process())?;
+                builder.nats(nats).start().await?
             }
         };
         Ok(catga::serve(node, orders::routes()).await?)

@@ -2,7 +2,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use catga::{Offset, Rows, TableBackend, TablePlace, TableStore, ToSqlValue, rows};
+use catga::tables::{TableBackend, TablePlace, TableStore};
+use catga::{Offset, Rows, ToSqlValue, rows};
 use catga_core::{Cancelled, TableQuery};
 use catga_postgres::Postgres;
 use catga_sqlite::Sqlite;
@@ -143,7 +144,7 @@ fn fold(
             store.commit().await?;
             latency.record(start.elapsed());
         }
-        Ok::<_, catga::TableError>(())
+        Ok::<_, catga::tables::TableError>(())
     };
     runtime.block_on(run).map_err(|error| anyhow!("{error}"))?;
     Ok(Figures::of(events, start.elapsed().as_secs_f64(), &latency))
@@ -170,7 +171,7 @@ fn query(runtime: &Runtime, store: &Arc<dyn TableStore>, queries: u64) -> Result
             store.query(&query, &Cancelled::default()).await?;
             latency.record(start.elapsed());
         }
-        Ok::<_, catga::TableError>(())
+        Ok::<_, catga::tables::TableError>(())
     };
     runtime.block_on(run).map_err(|error| anyhow!("{error}"))?;
     Ok(Figures::of(queries, start.elapsed().as_secs_f64(), &latency))

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use catga::prelude::*;
-use catga::{Rows, Table, TableBackend, rows, table};
+use catga::tables::TableBackend;
+use catga::{Rows, Table, rows, table};
 use harness::load::{self, Writer};
 use harness::{Figures, Latency};
 use tokio::task::JoinSet;

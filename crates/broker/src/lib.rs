@@ -31,8 +31,6 @@ pub use destination::{Destination, Publisher};
 pub use error::{Divergence, PublishError, Unavailable};
 pub use memory::{MemoryBroker, MemoryQueue, MemoryTopic};
 pub use message::BrokerMessage;
-#[allow(deprecated, reason = "the former name")]
-pub use message::Message;
 pub use reading::{Bookmark, Reading, Readings, entries_of, first_bookmark};
 pub use source::{Deliveries, Delivery, Entries, Entry, Queue, Source, Starts, Topic};
 pub use text::{bytes_of, text_of};

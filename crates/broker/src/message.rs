@@ -39,10 +39,6 @@ pub struct BrokerMessage {
     pub body: Bytes,
 }
 
-/// The former name of [`BrokerMessage`].
-#[deprecated(note = "renamed to `BrokerMessage`")]
-pub type Message = BrokerMessage;
-
 impl BrokerMessage {
     /// The attribute `name` of CloudEvents.
     pub fn attribute(&self, name: &str) -> Option<&str> {

@@ -4,8 +4,6 @@
 //! broker, implement [`Destination`], [`Queue`] or [`Topic`].
 //! `docs/guide/bridges.md` shows how to use them, and `docs/reference/bridge-rules.md` has the guarantees.
 
-#[allow(deprecated, reason = "the former name")]
-pub use catga_broker::Message;
 // The prelude has another `Delivery`.
 pub use catga_broker::Delivery as QueueDelivery;
 #[doc(hidden)]

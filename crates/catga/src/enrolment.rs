@@ -77,6 +77,3 @@ pub use self::messages::{
     RedeemJoinToken,
 };
 pub use self::service::Enrolment;
-
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use self::aggregate::Admission;

@@ -13,6 +13,11 @@ impl Error {
     pub fn io(&self) -> Option<&std::io::Error> {
         self.0.downcast_ref()
     }
+
+    #[cfg(feature = "cluster")]
+    pub(crate) fn from_text(text: String) -> Self {
+        Self(text.into())
+    }
 }
 
 macro_rules! from_each {
@@ -38,8 +43,6 @@ from_each! {
     catga_http::RoutesError,
     #[cfg(feature = "http")]
     catga_http::ApiKeysError,
-    #[cfg(feature = "cluster")]
-    crate::EnvironmentError,
     #[cfg(feature = "config")]
     catga_config::ConfigError,
     #[cfg(feature = "personal")]

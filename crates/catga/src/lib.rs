@@ -177,7 +177,7 @@ pub mod tools;
 pub mod __private;
 
 #[cfg(feature = "cluster")]
-pub use crate::backend::cluster::{Cluster, EnvironmentError, InCluster};
+pub use crate::backend::cluster::{Cluster, InCluster};
 #[cfg(feature = "cluster")]
 pub use crate::backend::data_dir::{DataDir, OnDisk};
 #[cfg(feature = "nats")]
@@ -284,9 +284,3 @@ pub use crate::status::{
 pub use crate::tables::{
     SqlParams, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
 };
-// The former names. Variants cannot be imported through a deprecated type alias, so `RefusalKind` is a re-export.
-#[doc(hidden)]
-pub use catga_core::RejectionKind as RefusalKind;
-#[doc(hidden)]
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use catga_runtime::OwnNode;

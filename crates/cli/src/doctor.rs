@@ -1,8 +1,9 @@
 //! Checks whether a node can run on this machine.
 
+use catga::admin::Backups;
 use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::{check_backups, doctor};
-use catga::{Backups, Cluster, DataDir};
+use catga::{Cluster, DataDir};
 use serde_json::json;
 
 use crate::data_dir::data_dir;
@@ -12,7 +13,7 @@ use crate::{Done, Output};
 pub(crate) async fn examine(output: Output) -> Done {
     let settings = crate::config::settings();
     let (mut checks, dir) = if settings.cluster.members.is_set() {
-        let cluster = Cluster::from_variables(&crate::config::variables())?;
+        let cluster = Cluster::from_settings(&settings)?;
         (doctor(&cluster).await, MachineNeeds::from(&cluster).data_dir)
     } else {
         let dir = data_dir(None)?;

@@ -3,10 +3,11 @@
 use std::error::Error;
 use std::io::{self, Write};
 
+use catga::admin::BackupError;
+use catga::backend::journal::segment::SegmentError;
 use catga::config::ConfigError;
-use catga::journal::segment::SegmentError;
 use catga::tools::RestoreError;
-use catga::{BackupError, Fault, VariableError};
+use catga::{Fault, VariableError};
 use serde_json::json;
 
 use crate::output::printable;

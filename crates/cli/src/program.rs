@@ -5,8 +5,9 @@ use std::path::Path;
 use std::pin::Pin;
 use std::process::{self, ExitCode};
 
+use catga::backend::Backend;
 use catga::tools::EventReaders;
-use catga::{Backend, Builder, Layer};
+use catga::{Builder, Layer};
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::failure::CommandError;

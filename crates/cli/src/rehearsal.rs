@@ -5,8 +5,10 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use catga::backend::Backend;
+use catga::status::Rehearsal;
 use catga::tools::{Which, check_sagas};
-use catga::{Backend, Builder, Layer, Rehearsal};
+use catga::{Builder, Layer};
 
 use crate::data_dir::data_dirs;
 use crate::output::printable;

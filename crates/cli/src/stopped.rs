@@ -4,8 +4,9 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::FaultCode;
+use catga::admin::{Backup, Backups};
 use catga::tools::{self, StoppedBackup};
-use catga::{Backup, Backups, FaultCode};
 use catga_host::{Host, TokioHost};
 use serde_json::json;
 

@@ -47,12 +47,6 @@ pub enum Failure<E> {
 }
 
 impl<E> Failure<E> {
-    /// The former name of [`rejection`](Self::rejection).
-    #[deprecated(note = "renamed to `rejection`")]
-    pub fn refusal(&self) -> Option<&E> {
-        self.rejection()
-    }
-
     /// The rejection, if this is one.
     pub fn rejection(&self) -> Option<&E> {
         match self {

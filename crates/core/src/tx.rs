@@ -31,7 +31,6 @@ use self::source::RecordedAggregate;
 pub use self::source::{
     AggregateSlice, AggregateState, AggregateType, Source, StreamSlice, read_state,
 };
-use self::staged::ExpectedStream;
 pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::stream::KeyCheck;
@@ -170,22 +169,7 @@ impl Tx {
     /// if the event cannot create the state and the stream does not exist, or if the aggregate has a constructor and no
     /// method for the event.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
-        self.shared.stage(&event, ExpectedStream::Any);
-    }
-
-    /// Records `event` in a new stream, or in one that this transaction has loaded.
-    #[deprecated(
-        note = "use `create` to begin a stream, `load` or `open` and then `emit` to continue in one, \
-                or `append` to add to it at any version"
-    )]
-    pub fn emit<E: StreamEvent>(&mut self, event: E) {
-        self.shared.stage(&event, ExpectedStream::Absent);
-    }
-
-    /// Records `event` at the end of its stream, at any version.
-    #[deprecated(note = "renamed to `append`")]
-    pub fn append_any<E: StreamEvent>(&mut self, event: E) {
-        self.append(event);
+        self.shared.stage(&event);
     }
 
     /// Loads the aggregate of the stream `key`; none if the stream does not exist.
@@ -321,12 +305,12 @@ impl TxState {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn stage<E: StreamEvent>(&self, event: &E, expected: ExpectedStream) {
+    fn stage<E: StreamEvent>(&self, event: &E) {
         self.source.note_appended(EventIdentity::of::<E>());
         let encoded = new_event(event);
         let mut staged = self.staged();
         let place = E::Stream::place_of(E::NAME);
-        let pushed = encoded.and_then(|(event, _)| staged.push_at(place, event, expected));
+        let pushed = encoded.and_then(|(event, _)| staged.push_at(place, event));
         if let Err(fault) = pushed {
             staged.fail(fault);
         }

@@ -81,8 +81,5 @@ pub use schema::reply_schema::ReplySchema;
 #[doc(hidden)]
 pub use schema::reply_schema::{Composed, Derived, SchemaSource};
 pub use server::configured::setting_faults;
-pub use server::from_env::{backups_from_env, backups_from_variables, check_environment};
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use server::startup_listener::Entrance;
 pub use server::startup_listener::StartupListener;
 pub use server::{Server, serve};

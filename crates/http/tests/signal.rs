@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::backend::{Backend, Parts};
 use catga::host::{Host, StopSignals};
-use catga::{Backend, Catga, Fault, NodeName, Parts};
+use catga::{Catga, Fault, NodeName};
 use catga_http::{Routes, ServeError, Server};
 
 fn signal(name: &str) {

@@ -198,16 +198,6 @@ failpoints! {
 }
 
 impl Failpoint {
-    /// The former name of [`Self::RejectionByLostClaim`].
-    #[deprecated(note = "renamed to `RejectionByLostClaim`")]
-    #[allow(non_upper_case_globals, reason = "it was a variant")]
-    pub const RefusalByLostClaim: Self = Self::RejectionByLostClaim;
-
-    /// The former name of [`Self::DeadLetterAfterCursor`].
-    #[deprecated(note = "renamed to `DeadLetterAfterCursor`")]
-    #[allow(non_upper_case_globals, reason = "it was a variant")]
-    pub const LetterAfterCursor: Self = Self::DeadLetterAfterCursor;
-
     /// The failpoints of a log on a server, which the tests of `catga-tape` detect.
     pub const OF_TAPE: [Self; 10] = [
         Self::ChainOverVoidRecords,
@@ -311,12 +301,6 @@ impl Failpoint {
         return ACTIVE.get() == Some(self);
         #[cfg(not(feature = "failpoints"))]
         return false;
-    }
-
-    /// True if the failpoint is active on this thread.
-    #[deprecated(note = "renamed to `is_active`")]
-    pub fn is_here(self) -> bool {
-        self.is_active()
     }
 }
 

@@ -7,10 +7,8 @@
 //! This crate does not depend on a broker, a database or a consensus protocol.
 
 pub mod failpoints;
-mod former_names;
 mod memory_log;
 pub mod observed;
-pub mod planted;
 mod port;
 mod replica;
 mod storage;
@@ -63,9 +61,3 @@ pub use storage::index::store;
 pub use storage::locked_files::LockedFiles;
 pub use storage::objects::DirectoryObjects;
 pub use storage::segment;
-
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use former_names::{Foundation, Held, PiecePlace};
-// Rust has no deprecated alias of a trait.
-#[doc(hidden)]
-pub use port::pieces::SnapshotChunks as Pieces;

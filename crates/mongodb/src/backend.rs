@@ -50,19 +50,11 @@ impl Mongo {
         Self { location: Location::parse(url.as_ref()).map(Arc::new) }
     }
 
-    /// The replica set whose URL is in the environment variable `Mongo__Connection`, by default
+    /// The replica set whose URL is `Mongo__Connection` in the `variables` of a `Config`, by default
     /// `mongodb://localhost:27017`.
     ///
     /// # Errors
     /// When the variable is in quotes. The error does not contain it.
-    pub fn from_env() -> Result<Self, VariableError> {
-        Self::from_variables(&Environment::of_process())
-    }
-
-    /// As [`from_env`](Self::from_env), with `variables`.
-    ///
-    /// # Errors
-    /// When the variable is invalid.
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         SETTINGS.mongo.read(variables).connection.or_built_in().map(Self::new)
     }

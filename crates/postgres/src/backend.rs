@@ -67,38 +67,23 @@ impl Postgres {
         Self { location, readers: Arc::default(), log_server: Arc::default() }
     }
 
-    /// The database whose URL is in the environment variable `DATABASE_URL` or, without that, in
+    /// The database whose URL is `DATABASE_URL` in the `variables` of a `Config` or, without that,
     /// `Postgres__Connection`. Without both, `PGHOST`, `PGHOSTADDR` or `PGSERVICE` may name it.
     ///
     /// # Errors
     /// When no variable names it, or the URL is blank or in quotes. The error does not contain it.
-    pub fn from_env() -> Result<Self, VariableError> {
-        Self::from_variables(&Environment::of_process())
-    }
-
-    /// As [`from_env`](Self::from_env), with these `variables`.
-    ///
-    /// # Errors
-    /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         if let Some(url) = variables.secret(VARIABLE)? {
             return Ok(Self::at(&url, variables));
         }
         let of_libpq = || names_server(variables).then(|| Self::at("", variables));
-        Self::journal_from_variables(variables)?.or_else(of_libpq).ok_or(VariableError {
+        let configured = Self::from_settings(&SETTINGS.postgres.read(variables), variables)?;
+        configured.or_else(of_libpq).ok_or(VariableError {
             name: VARIABLE,
             value: String::new(),
             expected: "set it to the URL of a PostgreSQL database, such as \
                        postgres://user:password@host/database",
         })
-    }
-
-    /// The database whose URL is in the variable `Postgres__Connection`; none if that is not set.
-    ///
-    /// # Errors
-    /// When the variable is in quotes. The error does not contain it.
-    pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
-        Self::from_settings(&SETTINGS.postgres.read(variables), variables)
     }
 
     /// The database that `settings` name, completed by libpq's `variables`.

@@ -47,28 +47,12 @@ impl Redis {
         Self { location: Location::parse(address.as_ref()).map(Arc::new) }
     }
 
-    /// The server whose address is in the environment variable `Redis__Connection`, by default `localhost:6379`.
+    /// The server whose address is `Redis__Connection` in the `variables` of a `Config`, by default `localhost:6379`.
     ///
     /// # Errors
     /// When the variable is in quotes. The error does not contain it.
-    pub fn from_env() -> Result<Self, VariableError> {
-        Self::from_variables(&Environment::of_process())
-    }
-
-    /// As [`from_env`](Self::from_env), with `variables`.
-    ///
-    /// # Errors
-    /// When the variable is invalid.
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         SETTINGS.redis.read(variables).connection.or_built_in().map(Self::new)
-    }
-
-    /// The server whose address is in the variable `Redis__Connection`; none if that is not set.
-    ///
-    /// # Errors
-    /// When the variable is in quotes. The error does not contain it.
-    pub fn journal_from_variables(variables: &Environment) -> Result<Option<Self>, VariableError> {
-        Ok(SETTINGS.redis.read(variables).connection.get()?.map(Self::new))
     }
 
     /// The store of the application `app`, which is the keys `catga:{APP}:*`. It connects when it is used.
@@ -110,10 +94,10 @@ mod tests {
     #[test]
     fn the_address_may_be_in_the_environment() {
         let from = |text: &str| {
-            Redis::journal_from_variables(&Environment::from_iter([("Redis__Connection", text)]))
+            Redis::from_variables(&Environment::from_iter([("Redis__Connection", text)]))
         };
-        assert_eq!(format!("{:?}", from(" cache:7000\r\n")), "Ok(Some(Redis(cache:7000)))");
-        assert!(matches!(from(" "), Ok(None)));
+        assert_eq!(format!("{:?}", from(" cache:7000\r\n")), "Ok(Redis(cache:7000))");
+        assert_eq!(format!("{:?}", from(" ")), "Ok(Redis(localhost:6379))");
         let quoted = from("'redis://:secret@cache'").expect_err("no shell reads it");
         assert!(!quoted.to_string().contains("secret"), "{quoted}");
     }

@@ -71,8 +71,6 @@ pub use leases::{Lease, LeaseStatus};
 #[doc(hidden)]
 pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
 pub use maintenance::rehearsal::Rehearsal;
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use node::OwnNode;
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};

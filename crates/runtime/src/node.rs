@@ -71,8 +71,6 @@ use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
 pub use self::handle::NodeHandle;
-#[allow(deprecated, reason = "programs may still use the old name")]
-pub use self::handle::OwnNode;
 use self::health::checks::Checks;
 use self::inventory::Inventory;
 use self::jobs::Jobs;

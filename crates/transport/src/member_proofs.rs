@@ -1,12 +1,10 @@
 //! Recognizes the members, which may prove the [local secret](crate::LocalSecret) in place of a configured one.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use parking_lot::Mutex;
 
-use crate::{NodeId, Peer};
+use crate::Peer;
 
 /// Looks a peer up in the membership that this node knows.
 pub type IsMember = Arc<dyn Fn(&Peer) -> bool + Send + Sync>;
@@ -20,14 +18,6 @@ impl MemberProofs {
     pub fn set_membership(&self, is_member: IsMember) {
         *self.0.lock() = Some(is_member);
     }
-
-    /// Does nothing.
-    #[deprecated(note = "every peer must prove the secret, so proofs are not recorded")]
-    pub fn restore(&self, _saved: BTreeSet<NodeId>, _allows_downgrade: bool) {}
-
-    /// Does nothing.
-    #[deprecated(note = "every peer must prove the secret, so proofs are not recorded")]
-    pub async fn save<F: Future<Output = Result<(), Fault>>>(&self, _store: impl Fn(NodeId) -> F) {}
 
     pub(crate) fn is_member(&self, peer: &Peer) -> bool {
         let is_member = self.0.lock().clone();

@@ -9,9 +9,10 @@ use bank::{
     GetStatement, InterestPaid, OpenAccount, Opened, PayInterest, Received, Rejection, Sent,
     Statements, Transfer, monthly_interest, readers,
 };
+use catga::history::At;
 use catga::prelude::*;
 use catga::tools::{Rebuild, Which, check_without_ended, restore};
-use catga::{At, FaultCode, RootKeys};
+use catga::{FaultCode, RootKeys};
 use catga_servers::Example;
 use catga_testkit::{Golden, encrypted, run, time};
 

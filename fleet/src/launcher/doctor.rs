@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
+use catga::backend::Backend;
 use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::doctor;
-use catga::{Backend, Catga, DataDir, WithConfig};
+use catga::{Catga, DataDir, WithConfig};
 use catga_cli::{Output, print_checks};
 
 use super::node::{NodeOptions, Storage};

@@ -166,7 +166,7 @@ impl Member {
         application: &Application,
         dir: DataDir,
         config: &Config,
-    ) -> Result<Cluster, catga::EnvironmentError> {
+    ) -> catga::Result<Cluster> {
         if !self.has_tls(config.framework()) && !config.framework().cluster.secret.is_set() {
             tracing::info!(
                 "CLUSTER_SECRET and TLS are not set: only nodes of this user on this machine can be peers"
@@ -186,7 +186,7 @@ impl Member {
         if self.all.are_local() && !config.framework().cluster.address.is_set() {
             cluster = (application.local_cluster)(cluster);
         }
-        cluster.with_variables(config.variables())
+        cluster.with_settings(config.framework())
     }
 
     /// Returns true if the nodes use TLS.

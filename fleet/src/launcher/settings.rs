@@ -5,10 +5,11 @@ use std::ffi::{OsStr, OsString};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use catga::admin::Backups;
 use catga::config::{ConfigError, Loader, SETTINGS, Setting};
 use catga::host::{MachineCheck, folded_name, visible_name};
-use catga::http::{AdminToken, backups_from_variables, check_environment};
-use catga::{Backups, Config, Environment, Routes, VariableError};
+use catga::http::AdminToken;
+use catga::{Config, Environment, Routes, VariableError};
 use catga_cli::operator_token;
 
 use super::Application;
@@ -31,13 +32,13 @@ impl Settings {
         has_parent: bool,
         default_port: Option<u16>,
     ) -> Result<Self, Box<dyn Error>> {
-        check_variables()?;
         let mut loader = application.loader.clone();
         if let Some(port) = default_port {
             loader = loader.set("http.port", port);
         }
-        let config = load(application, &loader, application.variables(has_parent)).config?;
-        Self::check(application, config)
+        let config = load(application, &loader, application.variables(has_parent)).config;
+        check_variables(config.as_ref().err())?;
+        Self::check(application, config?)
     }
 
     /// Checks `config` against the program, and against the routes that it will serve.
@@ -48,7 +49,7 @@ impl Settings {
         settings.routes_have_callers = routes.has_callers();
         routes.check_settings(settings.variables())?;
         check_backup_dir(&settings.config.framework().backup.dir)?;
-        settings.backups = backups_from_variables(settings.variables())?;
+        settings.backups = settings.config.framework().backup.dir.get()?.map(Backups::new);
         Ok(settings)
     }
 
@@ -205,8 +206,8 @@ pub(super) fn own_variables(
     variables
 }
 
-/// Checks the variables of `--help`, and names all invalid ones at once.
-fn check_variables() -> Result<(), String> {
+/// Checks what a configuration does not, and reports all errors at once, with those `of_config`.
+fn check_variables(of_config: Option<&ConfigError>) -> Result<(), String> {
     let token = operator_token().and_then(|token| {
         let token = token.map(|token| AdminToken::new(&token)).transpose();
         token.map_err(|error| format!("ADMIN_TOKEN: {error}"))
@@ -215,16 +216,14 @@ fn check_variables() -> Result<(), String> {
     let faults = [
         keys_max(&variables).err().map(|error| error.to_string()),
         token.err(),
-        backups_from_variables(&variables).err().map(|error| error.to_string()),
         check_backup_dir(&SETTINGS.backup.read(&variables).dir).err(),
-        check_environment().err().map(|error| error.to_string()),
+        of_config.map(ToString::to_string),
     ];
     let faults: Vec<_> = faults.into_iter().flatten().collect();
     if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
 }
 
-/// Checks that BACKUP_DIR is a directory, or can be created. An invalid value is reported by
-/// `backups_from_variables`.
+/// Checks that BACKUP_DIR is a directory, or can be created. The configuration reports an invalid value.
 fn check_backup_dir(dir: &Setting<PathBuf>) -> Result<(), String> {
     let Ok(Some(dir)) = dir.get() else { return Ok(()) };
     if Backups::is_url(&dir) && catga::tools::locate(Backups::new(&dir)).objects().is_none() {

@@ -3,8 +3,9 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Builder, Cluster, Layer, NodeName, Servers, StartError};
+use catga::{Builder, Cluster, Layer, NodeName, Servers, StartError};
 use catga_host::Host;
 use catga_tape::simulated::Server;
 use catga_testkit::disk::SimDisk;

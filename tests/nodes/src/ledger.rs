@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use catga::admin::DeadLetter;
 use catga::bridges::BrokerMessage;
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{Builder, DeadLetter, FaultCode, ReadLevel, SubscriberStatus};
+use catga::status::SubscriberStatus;
+use catga::{Builder, FaultCode, ReadLevel};
 
 /// The name of the outbox of each test.
 pub const OUT: &str = "out";

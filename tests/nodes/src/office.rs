@@ -7,9 +7,12 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 pub use std::time::Duration;
 
+pub use catga::FaultCode;
+use catga::admin::SagaHandle;
 pub use catga::prelude::*;
-use catga::{Builder, Limits, SagaHandle, SagaStatus};
-pub use catga::{FaultCode, SagaState};
+pub use catga::status::SagaState;
+use catga::status::SagaStatus;
+use catga::{Builder, Limits};
 use catga_host::{BoxFuture, Host, Open};
 use catga_testkit::VirtualHost;
 pub use catga_testkit::run;
@@ -24,7 +27,7 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 #[derive(Clone, Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
     #[error("refused")]
-    #[refusal(code = "refused")]
+    #[rejection(code = "refused")]
     Always,
 }
 

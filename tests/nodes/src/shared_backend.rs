@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
-use catga::{Backend, Fault, NodeName, Parts};
+use catga::backend::{Backend, Parts};
+use catga::{Fault, NodeName};
 use catga_host::Host;
 use catga_journal::{Replica, ReplicaOptions};
 

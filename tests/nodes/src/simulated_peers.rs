@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga::{
-    MemberState, MemberStatus, MembershipChange, MembershipError, NodeName, PeerCalls, PeerError,
-    PeerRequests,
-};
+use catga::NodeName;
+use catga::admin::{MembershipChange, MembershipError};
+use catga::backend::{PeerCalls, PeerError, PeerRequests};
+use catga::status::{MemberState, MemberStatus};
 use catga_host::{BoxFuture, Connection, Host, timeout};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;

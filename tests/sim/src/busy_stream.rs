@@ -36,7 +36,7 @@ pub(crate) enum BusyCommand {
 
 /// The number of events that a command has seen.
 #[derive(Debug, PartialEq, Serialize, Deserialize, DomainError, thiserror::Error)]
-#[refusal(transient)]
+#[rejection(transient)]
 #[error("the stream has {0} events")]
 pub(crate) struct Seen(u64);
 

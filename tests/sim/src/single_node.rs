@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
+use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::{Backend, Parts, StartError, Wiring};
+use catga::{StartError, Wiring};
 use catga_cluster::{DataOptions, SingleNode, SingleNodeLog, open_single_node};
 use catga_core::NodeName;
 use catga_engine::KEYS_IN_STATE;

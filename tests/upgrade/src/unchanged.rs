@@ -29,6 +29,6 @@ pub(crate) struct GetOrder {
 #[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum OrderError {
     #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(OrderId),
 }

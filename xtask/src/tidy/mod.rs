@@ -8,7 +8,6 @@ mod default_build;
 mod dependencies;
 mod files;
 mod finding;
-mod hidden_paths;
 mod items;
 mod layers;
 mod links;
@@ -82,7 +81,6 @@ impl Report {
         findings.extend(unreadable);
         findings.extend(sources::check(&rust));
         findings.extend(crate_roots::check(&rust));
-        findings.extend(hidden_paths::check(files, &rust));
         findings.extend(layers::check(&rust));
         findings.extend(owners::check(&rust));
         let sizes = sizes::measure(&rust);

@@ -30,7 +30,7 @@ struct Append {
 
 #[derive(Clone, Debug, DomainError, Serialize, Deserialize)]
 enum AppendError {
-    #[refusal(code = "stream.changed", kind = Conflict)]
+    #[rejection(code = "stream.changed", kind = Conflict)]
     Changed,
 }
 

@@ -13,7 +13,8 @@ pub fn nats_by_variables(
 ) -> Result<Box<dyn CallTransport>, crate::Error> {
     #[cfg(feature = "nats")]
     {
-        let calls = super::NatsCalls::new(super::NatsOptions::from_variables(variables)?, caller);
+        let settings = catga_config::SETTINGS.nats.read(variables);
+        let calls = super::NatsCalls::new(super::NatsOptions::from_settings(&settings)?, caller);
         Ok(Box::new(if trusts_network { calls.trust_network() } else { calls }))
     }
     #[cfg(not(feature = "nats"))]

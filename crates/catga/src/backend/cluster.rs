@@ -23,8 +23,6 @@ use self::backend::invalid_option;
 use self::member_address::MemberAddress;
 use crate::DataDir;
 
-pub use self::environment::EnvironmentError;
-
 /// A node of a cluster, which stores what it acknowledges on the disks of a majority of the members.
 ///
 /// Every member is configured with the same cluster id and the same members, and finds its own address
@@ -188,13 +186,6 @@ impl Cluster {
     pub fn bootstrap_timeout(mut self, wait: Duration) -> Self {
         self.bootstrap_timeout = wait;
         self
-    }
-
-    /// The former name of [`bootstrap_timeout`](Self::bootstrap_timeout).
-    #[deprecated(note = "renamed to `bootstrap_timeout`")]
-    #[must_use]
-    pub fn founding_wait(self, wait: Duration) -> Self {
-        self.bootstrap_timeout(wait)
     }
 
     /// Sets the newest engine version that this node supports. Defaults to that of its build,

@@ -52,7 +52,7 @@ use crate::backend::links::LinkOptions;
 /// use catga::{Nats, Postgres, Servers};
 ///
 /// let servers = match has_nats {
-///     true => Servers::from(Nats::from_env()?),
+///     true => Servers::from(Nats::new("nats://nats1:4222")),
 ///     false => Servers::from(Postgres::new("postgres://app@db/orders")),
 /// };
 /// let node = Catga::builder().servers(servers.app("orders")).data_dir("data").start().await?;

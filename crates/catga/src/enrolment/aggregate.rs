@@ -33,10 +33,6 @@ pub struct JoinTokenRedeemed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinTokenAggregate(JoinTokenStatus);
 
-/// The former name of [`JoinTokenAggregate`].
-#[deprecated(note = "renamed to `JoinTokenAggregate`")]
-pub type Admission = JoinTokenAggregate;
-
 #[aggregate(name = "catga.join-token", crate = "crate")]
 impl JoinTokenAggregate {
     /// Creates the token from its first event.

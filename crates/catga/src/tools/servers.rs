@@ -29,7 +29,8 @@ use crate::{DataDir, Error, Servers};
 /// use catga::Nats;
 /// use catga::tools::{Which, restore_to};
 ///
-/// restore_to(Nats::from_env()?.into(), "/backups/shop", Which::Latest, "data/node1", "node1").await?;
+/// let nats = Nats::new("nats://nats1:4222");
+/// restore_to(nats.into(), "/backups/shop", Which::Latest, "data/node1", "node1").await?;
 /// # Ok(())
 /// # }
 /// ```

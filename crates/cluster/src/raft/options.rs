@@ -2,8 +2,6 @@ use std::time::Duration;
 
 use crate::NodeId;
 
-const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
-
 /// The Raft options of one node.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -24,9 +22,6 @@ pub struct Options {
     pub snapshot_timeout: Duration,
     /// The chunk size of a snapshot transfer.
     pub snapshot_part_bytes: usize,
-    /// How often one history file is read to detect corruption. If it is changed, it replaces the replica's option.
-    #[deprecated(note = "moved to `catga_journal::DiskOptions`")]
-    pub scrub_interval: Duration,
     /// The largest entry that can be appended.
     pub entry_bytes_max: usize,
     /// How many appends may be pending at once.
@@ -35,7 +30,6 @@ pub struct Options {
 
 impl Options {
     /// The default options for node `id`.
-    #[expect(deprecated, reason = "the field needs its default")]
     pub fn new(id: NodeId, seed: u64) -> Self {
         Self {
             id,
@@ -47,16 +41,9 @@ impl Options {
             answer_timeout: Duration::from_secs(2),
             snapshot_timeout: Duration::from_secs(5),
             snapshot_part_bytes: 1 << 20,
-            scrub_interval: SCRUB_INTERVAL,
             entry_bytes_max: 16 << 20,
             pending_max: 4096,
         }
-    }
-
-    /// The scrub interval, if the program has set it here.
-    #[expect(deprecated, reason = "earlier programs set the field")]
-    pub(crate) fn changed_scrub_interval(&self) -> Option<Duration> {
-        (self.scrub_interval != SCRUB_INTERVAL).then_some(self.scrub_interval)
     }
 
     /// The longest lease of a leader, which may delay an election.

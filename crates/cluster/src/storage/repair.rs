@@ -45,9 +45,6 @@ impl HistoryRepair {
         history: Arc<dyn Repairable>,
         options: &Options,
     ) -> Arc<Self> {
-        if let Some(interval) = options.changed_scrub_interval() {
-            history.set_scrub_interval(interval);
-        }
         Arc::new(Self {
             host: Arc::clone(host),
             history,

@@ -3,7 +3,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::folded::Folded;
-use super::{AggregateState, ExpectedStream, TxState, new_event, unreadable};
+use super::staged::ExpectedStream;
+use super::{AggregateState, TxState, new_event, unreadable};
 use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.

@@ -137,8 +137,8 @@ impl Staged {
         &mut self,
         place: Option<StreamPlace>,
         event: NewEvent,
-        mut expected: ExpectedStream,
     ) -> Result<(), Fault> {
+        let mut expected = ExpectedStream::Any;
         match place.ok_or_else(|| Fault::not_folded(&event.stream, &event.name))? {
             StreamPlace::Any => {}
             StreamPlace::First => {

@@ -28,7 +28,7 @@ use catga_runtime::RouteKeys;
 
 use self::exchange::Exchange;
 pub(crate) use self::exchange::{Exchanges, Typed};
-pub(crate) use self::stream_check::{Doubt, ReplyCheck, StreamCheck};
+pub(crate) use self::stream_check::{ReplyCheck, StreamCheck};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard, may_be_forged};
 use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;

@@ -1,13 +1,10 @@
 //! The routes that serve the events of streams.
 
-mod verdict;
-
 use axum::http::Method;
 use axum::routing::MethodRouter;
 use catga_core::{Aggregate, KeyKind, Query};
 use utoipa::ToSchema;
 
-use self::verdict::{doubt, says_no, unclear_reply};
 use super::policy_faults::policy_faults;
 use super::route::reply_source;
 use super::{Assembly, Routes};
@@ -16,7 +13,7 @@ use crate::base::handler::Handler;
 use crate::openapi::document::EventsDescription;
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::{has_shape, path_faults, path_params};
-use crate::routes::endpoint::{Doubt, Endpoint, ReplyCheck, StreamCheck};
+use crate::routes::endpoint::{Endpoint, ReplyCheck, StreamCheck};
 use crate::routes::event_route::{EventRoute, EventWriters, KeyShape};
 use crate::{ReplySchema, Routable, Route};
 
@@ -30,8 +27,6 @@ pub(crate) struct EventsOperation {
     key: Result<KeyShape, String>,
     /// The query that admits readers.
     check: Option<(Operation, MakeCheck)>,
-    /// By what its reply may say no, which `events_if` would not notice.
-    unclear: Option<String>,
 }
 
 impl Routes {
@@ -55,23 +50,6 @@ impl Routes {
         self
     }
 
-    /// As [`events_where`](Self::events_where), but guesses which replies admit. It refuses `None`, `false` and empty
-    /// replies, and may take another refusal for content, such as the role `guest`.
-    #[deprecated(
-        note = "it may take a refusal for content: use `events_where`, and say which replies admit"
-    )]
-    pub fn events_if<A: Aggregate, Q>(self, path: &str, query: Route<Q>) -> Self
-    where
-        Q: Query + ToSchema,
-        Q::Reply: ToSchema,
-    {
-        let doubt = doubt::<Q>();
-        let mut routes =
-            self.checked_events::<A, Q>(path, query, |reply| !says_no::<Q>(reply), doubt);
-        routes.events.last_mut().expect("it was just added").unclear = unclear_reply::<Q>();
-        routes
-    }
-
     /// As [`events`](Self::events), but only for callers whose reply to `query` passes `admits`. Any other reply gives
     /// 403, and a rejection becomes the response. The query's fields come from the path and the credential, and the
     /// options of its route apply.
@@ -91,28 +69,16 @@ impl Routes {
     /// # }
     /// ```
     pub fn events_where<A: Aggregate, Q: Query + ToSchema>(
-        self,
-        path: &str,
-        query: impl Routable<Q, Reply: ReplySchema<impl Sized>>,
-        admits: fn(&Q::Reply) -> bool,
-    ) -> Self {
-        self.checked_events::<A, Q>(path, query, admits, None)
-    }
-
-    fn checked_events<A: Aggregate, Q: Query + ToSchema>(
         mut self,
         path: &str,
         query: impl Routable<Q, Reply: ReplySchema<impl Sized>>,
         admits: fn(&Q::Reply) -> bool,
-        doubt: Option<Doubt<Q>>,
     ) -> Self {
         let reply = reply_source(&query);
         let Route { options, typed } = query.into();
         let make: MakeCheck = Box::new(move |query, assembly| {
             let endpoint = Endpoint::new(query, Box::new(typed), assembly);
-            // Only now is it known whether `tenant_field` fills a field.
-            let doubt = doubt.filter(|_| query.policy.fields.names().next().is_some());
-            Box::new(ReplyCheck { endpoint, admits, doubt })
+            Box::new(ReplyCheck::<Q> { endpoint, admits })
         });
         let check = Some((Operation::of::<Q>(path, &options, reply), make));
         self.events.push(EventsOperation {
@@ -127,8 +93,14 @@ impl Routes {
 impl EventsOperation {
     fn of<A: Aggregate>(path: &str) -> Self {
         let key = KeyShape::of::<A>(&path_params(path).collect::<Vec<_>>());
-        let (path, policy, writers) = (path.to_owned(), Policy::default(), EventWriters::of::<A>());
-        Self { path, category: A::CATEGORY, policy, writers, key, check: None, unclear: None }
+        Self {
+            path: path.to_owned(),
+            category: A::CATEGORY,
+            policy: Policy::default(),
+            writers: EventWriters::of::<A>(),
+            key,
+            check: None,
+        }
     }
 
     pub(super) fn description(&self) -> EventsDescription<'_> {
@@ -189,12 +161,6 @@ impl EventsOperation {
         query.faults(faults);
         policy_faults(query, access, faults);
         let message = query.message;
-        faults.extend(self.unclear.iter().map(|what| {
-            format!(
-                "GET {path}: the reply of `{message}` may refuse a reader by {what}; use `events_where` in place of \
-                 `events_if`, and say which replies admit"
-            )
-        }));
         if query.fields.by_name.is_empty() {
             faults.push(format!(
                 "GET {path}: `{message}` needs a field for each parameter of the path"

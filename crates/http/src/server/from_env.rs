@@ -29,53 +29,9 @@ pub(super) fn address(http: &HttpSettings) -> Result<SocketAddr, ServeError> {
     Ok(SocketAddr::new(ip, http.port.or_built_in()?))
 }
 
-/// Validates the environment variables that a [`Server`](crate::Server) reads, so that a program can fail
-/// before it opens anything.
-///
-/// ```
-/// catga_http::check_environment()?;
-/// # Ok::<(), catga_http::ServeError>(())
-/// ```
-///
-/// # Errors
-/// When a variable is invalid.
-pub fn check_environment() -> Result<(), ServeError> {
-    let http = SETTINGS.http.read(&Environment::of_process());
-    address(&http)?;
-    idle_timeout(&http)?;
-    http.grace.get()?;
-    trusted_proxies(&http)?;
-    cors_origins(&http).map(drop)
-}
-
 pub(super) fn admin_token(http: &HttpSettings) -> Result<Option<AdminToken>, ServeError> {
     let token = http.admin_token.get()?.map(|token| AdminToken::new(&token));
     token.transpose().map_err(ServeError::AdminToken)
-}
-
-/// The backup directory `BACKUP_DIR`, and the number or the age of the backups to keep there, `BACKUP_KEEP`. None
-/// if no directory is set.
-///
-/// [`serve`](crate::serve) calls it; a program that runs a [`Server`](crate::Server) calls it itself.
-///
-/// # Errors
-/// When a variable is invalid, as when `BACKUP_KEEP` is neither a number above 0 nor an age.
-pub fn backups_from_env() -> Result<Option<Backups>, ServeError> {
-    backups_from_variables(&Environment::of_process())
-}
-
-/// As [`backups_from_env`], with other variables, such as those of a configuration.
-///
-/// ```
-/// let variables = catga_host::Environment::from_iter([("BACKUP_DIR", "/backups")]);
-/// assert!(catga_http::backups_from_variables(&variables)?.is_some());
-/// # Ok::<(), catga_http::ServeError>(())
-/// ```
-///
-/// # Errors
-/// As for [`backups_from_env`].
-pub fn backups_from_variables(variables: &Environment) -> Result<Option<Backups>, ServeError> {
-    backups(None, &SETTINGS.backup.read(variables))
 }
 
 /// Applies `settings` to the backups of the program, or to new ones.
@@ -165,7 +121,7 @@ mod tests {
     fn backup_dir_and_backup_keep_set_the_backups() {
         let with = |dir: &str, keep: &str| {
             let variables = Environment::from_iter([("BACKUP_DIR", dir), ("BACKUP_KEEP", keep)]);
-            backups_from_variables(&variables).map_err(|error| error.to_string())
+            backups(None, &SETTINGS.backup.read(&variables)).map_err(|error| error.to_string())
         };
         assert_eq!(with(" ", "3"), Ok(None));
         assert_eq!(with("/b", ""), Ok(Some(Backups::new("/b"))));

@@ -44,10 +44,6 @@ pub struct StartupListener {
     wait_reason: WaitReason,
 }
 
-/// The former name of [`StartupListener`].
-#[deprecated(note = "renamed to `StartupListener`")]
-pub type Entrance = StartupListener;
-
 impl StartupListener {
     /// Makes listeners opened within `opening` read their CORS origins from `settings` instead of the process
     /// environment. Backends then need not pass on HTTP settings.

@@ -93,7 +93,7 @@ pub(super) fn check_without_config(node: &Node) -> Result<(), ServeError> {
                        builder of the node, or unset it";
             return Err(setting.error(why).into());
         }
-        // Functions such as `Nats::from_env` read the variables that have a name of their own.
+        // Functions such as `NatsOptions::from_env` read the variables that have a name of their own.
         if name != setting.variable() || name.starts_with("CATGA__") {
             warn(&name, &format!("does not apply `{}`", setting.path()));
         }

@@ -25,7 +25,7 @@ struct Charge {
 #[derive(Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Declined {
     #[error("the limit is {0}")]
-    #[refusal(code = "payment.declined", kind = Conflict)]
+    #[rejection(code = "payment.declined", kind = Conflict)]
     Limit(i64),
 }
 

@@ -1,7 +1,8 @@
 //! Callers and rates from the configuration of the node.
 
+use catga::Builder;
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Builder};
 use catga_http::{ApiKeys, Principal, Rate, Routes, Server, Tokens, get};
 use serde_json::json;
 

@@ -1,10 +1,9 @@
-//! A service of notes whose titles are any text, and whose queries say no in many ways.
+//! A service of notes whose titles are any text.
 
 use std::collections::BTreeMap;
 
 use catga::prelude::*;
 use catga::{Builder, FaultCode};
-use catga_http::{Page, Paged};
 use utoipa::ToSchema;
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
@@ -88,33 +87,8 @@ macro_rules! queries {
 queries! {
     Find "note.find" Option<String>;
     Owns "note.owns" bool;
-    List "note.list" Vec<String>;
-    Pages "note.pages" Paged<String>;
     Count "note.count" u32;
     MayUse "note.may-use" ();
-    Check "note.check" Access;
-    Peek "note.peek" Option<Cover>;
-    Role "note.role" String;
-    Rank "note.rank" String;
-    Progress "note.progress" Stage;
-    Public "note.public" Option<String>;
-}
-
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct Cover {
-    title: String,
-    yours: bool,
-}
-
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) enum Stage {
-    Draft,
-    Done,
-}
-
-#[derive(Serialize, Deserialize, ToSchema)]
-pub(crate) struct Access {
-    allowed: bool,
 }
 
 struct Notes(View<Owners>);
@@ -145,45 +119,8 @@ impl Notes {
         Ok(self.own(query.title, &query.owner)?.is_some())
     }
 
-    async fn list(&self, query: List) -> Answer<Vec<String>> {
-        Ok(Vec::from_iter(self.own(query.title, &query.owner)?))
-    }
-
-    async fn pages(&self, query: Pages) -> Answer<Paged<String>> {
-        Ok(Page::default().of(self.own(query.title, &query.owner)?, String::clone))
-    }
-
     async fn count(&self, query: Count) -> Answer<u32> {
         Ok(self.own(query.title, &query.owner)?.map_or(0, |_| 1))
-    }
-
-    async fn check(&self, query: Check) -> Answer<Access> {
-        Ok(Access { allowed: self.own(query.title, &query.owner)?.is_some() })
-    }
-
-    async fn peek(&self, query: Peek) -> Answer<Option<Cover>> {
-        let yours = self.own(query.title.clone(), &query.owner)?.is_some();
-        Ok(Some(Cover { title: query.title, yours }))
-    }
-
-    async fn role(&self, query: Role) -> Answer<String> {
-        Ok(self.own(query.title, &query.owner)?.map_or("guest", |_| "author").to_owned())
-    }
-
-    async fn rank(&self, Rank { title, owner }: Rank) -> Answer<String> {
-        match &*owner {
-            "ann" | "bob" => self.role(Role { title, owner }).await,
-            _ => Err(Fault::denied("no such user").into()),
-        }
-    }
-
-    async fn progress(&self, query: Progress) -> Answer<Stage> {
-        self.own(query.title, &query.owner)?.ok_or_else(|| Fault::denied("not yours"))?;
-        Ok(Stage::Draft)
-    }
-
-    async fn public(&self, query: Public) -> Answer<Option<String>> {
-        Ok(Some(query.title))
     }
 
     /// A note that does not exist belongs to no other caller.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga::{
-    Backend, Fault, Limits, MemberStatus, MembershipChange, MembershipError, Memory, Node,
-    NodeName, Parts, PeerCalls, PeerError, PeerRequests,
-};
+use catga::admin::{MembershipChange, MembershipError};
+use catga::backend::{Backend, Memory, Parts, PeerCalls, PeerError, PeerRequests};
+use catga::status::MemberStatus;
+use catga::{Fault, Limits, Node, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
 use catga_http::StartupListener;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -23,7 +23,7 @@ struct CountEdits {}
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Changed {
     #[error("the page has changed")]
-    #[refusal(code = "page.changed", kind = Conflict)]
+    #[rejection(code = "page.changed", kind = Conflict)]
     Page,
 }
 

@@ -1,7 +1,5 @@
 //! No caller gets the events, replies or error texts of another one.
 
-#![expect(deprecated, reason = "programs with `events_if` keep working")]
-
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};
@@ -9,10 +7,7 @@ use catga_http::{Routes, get, post};
 
 use crate::admin::TOKEN;
 use crate::client::request;
-use crate::notes::{
-    Check, Count, Fail, Find, List, MayUse, Note, Owns, Pages, Peek, Public, Role, SECRET, Write,
-    builder as notes,
-};
+use crate::notes::{Count, Fail, Find, MayUse, Note, Owns, SECRET, Write, builder as notes};
 use crate::reads::{EventSource, STREAM};
 use crate::store::{Served, by_header};
 
@@ -28,17 +23,13 @@ fn with_callers() -> Routes {
 }
 
 #[tokio::test]
-async fn a_reply_without_content_admits_no_reader_of_events() {
+async fn a_reply_that_does_not_pass_and_a_fault_admit_no_reader_of_events() {
     let routes = with_callers()
-        .events_if::<Note, _>("/find/{title}", get::<Find>().caller_is("owner"))
-        .events_if::<Note, _>("/owns/{title}", get::<Owns>().caller_is("owner"))
-        .events_if::<Note, _>("/list/{title}", get::<List>().caller_is("owner"))
-        .events_if::<Note, _>("/pages/{title}", get::<Pages>().caller_is("owner"))
-        .events_if::<Note, _>("/count/{title}", get::<Count>().caller_is("owner"))
-        .events_if::<Note, _>("/may-use/{title}", get::<MayUse>().caller_is("owner"));
+        .events_where::<Note, _>("/owns/{title}", get::<Owns>().caller_is("owner"), |owns| *owns)
+        .events_where::<Note, _>("/may-use/{title}", get::<MayUse>().caller_is("owner"), |()| true);
     let served = serve(routes).await;
     served.node.send(Write::new("tea", "ann")).await.expect("written");
-    for query in ["find", "owns", "list", "pages", "count", "may-use"] {
+    for query in ["owns", "may-use"] {
         let path = format!("/{query}/tea");
         assert_eq!(served.get(&path, &[ANN]).await.json()["items"][0]["version"], 1, "{path}");
         for accept in [("accept", "*/*"), STREAM] {
@@ -47,29 +38,6 @@ async fn a_reply_without_content_admits_no_reader_of_events() {
             assert_eq!(got.expect("a response").status(), 403, "{path}");
         }
     }
-}
-
-#[tokio::test]
-async fn a_reply_that_says_no_by_a_flag_needs_a_predicate() {
-    let routes =
-        with_callers().events_if::<Note, _>("/notes/{title}", get::<Check>().caller_is("owner"));
-    let error = routes.into_router(notes().start().await.expect("it starts")).expect_err("a leak");
-    assert!(error.to_string().contains("field `allowed`; use `events_where`"), "{error}");
-}
-
-#[tokio::test]
-async fn a_reply_that_a_stranger_gets_too_admits_only_if_it_is_public() {
-    let routes = with_callers()
-        .events_if::<Note, _>("/peek/{title}", get::<Peek>().caller_is("owner"))
-        .events_if::<Note, _>("/role/{title}", get::<Role>().caller_is("owner"))
-        .events_if::<Note, _>("/public/{title}", get::<Public>().caller_is("owner"));
-    let served = serve(routes).await;
-    served.node.send(Write::new("tea", "ann")).await.expect("written");
-    for (path, user) in [("/peek/tea", BOB), ("/role/tea", BOB), ("/peek/tea", ANN)] {
-        let got = served.get(path, &[user]).await;
-        assert!(got.status == 403 && got.text().contains("events_where"), "{path}: {got:?}");
-    }
-    assert_eq!(served.get("/public/tea", &[BOB]).await.status, 200);
 }
 
 #[tokio::test]
@@ -88,8 +56,11 @@ async fn a_predicate_says_which_replies_admit_a_reader() {
 
 #[tokio::test]
 async fn each_live_event_is_authorized_by_a_state_that_includes_it() {
-    let routes =
-        with_callers().events_if::<Note, _>("/notes/{title}", get::<MayUse>().caller_is("owner"));
+    let routes = with_callers().events_where::<Note, _>(
+        "/notes/{title}",
+        get::<MayUse>().caller_is("owner"),
+        |()| true,
+    );
     let served = serve(routes).await;
     let mut ann = EventSource::open(&served, "/notes/tea", &[ANN]).await;
     let mut bob = EventSource::open(&served, "/notes/tea", &[BOB]).await;

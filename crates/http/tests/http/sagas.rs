@@ -29,7 +29,7 @@ struct Book {
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum SoldOut {
     #[error("no seat is left")]
-    #[refusal(code = "trip.sold-out")]
+    #[rejection(code = "trip.sold-out")]
     Seats,
 }
 

@@ -153,19 +153,19 @@ impl Book {
 #[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 pub(crate) enum OrderError {
     #[error("there is no such order")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound,
     #[error("the order is cancelled already")]
-    #[refusal(code = "order.cancelled")]
+    #[rejection(code = "order.cancelled")]
     Cancelled,
     #[error("it makes no sense")]
-    #[refusal(kind = Invalid)]
+    #[rejection(kind = Invalid)]
     Nonsense,
     #[error("it is not yours")]
-    #[refusal(kind = Forbidden)]
+    #[rejection(kind = Forbidden)]
     NotYours,
     #[error("the bank is away")]
-    #[refusal(kind = Unavailable, transient)]
+    #[rejection(kind = Unavailable, transient)]
     BankAway,
 }
 

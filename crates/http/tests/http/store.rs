@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Builder, Context, Layer};
+use catga::{Builder, Context, Layer};
 use catga_http::{AuthenticationError, Page, Paged, Principal, Routes, Server, get, post};
 use catga_testkit::SkippingHost;
 use serde_json::json;
@@ -85,7 +86,7 @@ pub(crate) struct Draw {}
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum NoOrder {
     #[error("there is no such order")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound,
 }
 

@@ -1,7 +1,5 @@
 //! What a caller gets who has no right, or has lost it.
 
-#![expect(deprecated, reason = "programs with `events_if` keep working")]
-
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,7 +15,7 @@ use catga_http::{AuthenticationError, Principal, Routes, get, post};
 use futures_util::StreamExt;
 use tower::ServiceExt;
 
-use crate::notes::{Find, MayUse, Note, Progress, Rank, Write, builder};
+use crate::notes::{Find, MayUse, Note, Write, builder};
 
 async fn bob(_: &Parts) -> Result<Option<Principal>, AuthenticationError> {
     Ok(Some(Principal::new("bob")))
@@ -82,7 +80,7 @@ async fn an_open_stream_sends_nothing_to_a_revoked_credential() {
         .callers(revocable)
         .ids_are_global()
         .route("/live/{title}", get::<Find>().caller_is("owner").live())
-        .events_if::<Note, _>("/events/{title}", get::<MayUse>().caller_is("owner"));
+        .events_where::<Note, _>("/events/{title}", get::<MayUse>().caller_is("owner"), |()| true);
     let router = routes.into_router(node.clone()).expect("routes");
     let streams = [
         call(&router, "GET", "/live/tea", "").await,
@@ -94,26 +92,6 @@ async fn an_open_stream_sends_nothing_to_a_revoked_credential() {
         let next = stream.into_body().into_data_stream().skip(1).next().await;
         assert_eq!(next.expect("the end").expect("text"), "retry: 100\n\n");
     }
-}
-
-#[tokio::test]
-async fn a_reply_that_is_an_enum_needs_a_predicate() {
-    let routes = Routes::new("Notes")
-        .callers(bob)
-        .ids_are_global()
-        .events_if::<Note, _>("/notes/{title}", get::<Progress>().caller_is("owner"));
-    let error = routes.into_router(builder().start().await.expect("it starts")).err();
-    assert!(error.expect("a leak").to_string().contains("a variant; use `events_where`"));
-}
-
-#[tokio::test]
-async fn the_fault_for_an_unknown_user_admits_no_guest() {
-    let routes = Routes::new("Notes")
-        .callers(bob)
-        .ids_are_global()
-        .events_if::<Note, _>("/notes/{title}", get::<Rank>().caller_is("owner"));
-    let router = routes.into_router(builder().start().await.expect("it starts")).expect("routes");
-    assert_eq!(call(&router, "GET", "/notes/tea", "").await.status(), 403);
 }
 
 #[tokio::test]

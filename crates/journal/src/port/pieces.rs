@@ -103,9 +103,6 @@ pub trait Repairable: Send + Sync + 'static {
     /// segment. A log need not call this: a replica verifies its history by itself.
     fn scrub(&self, after: u64) -> Option<u64>;
 
-    /// Replaces [`DiskOptions::scrub_interval`](crate::DiskOptions::scrub_interval), for a log with such an option.
-    fn set_scrub_interval(&self, _interval: std::time::Duration) {}
-
     /// The corrupt segments.
     fn damaged(&self) -> Vec<HistorySegment>;
 

@@ -22,8 +22,6 @@ const LASTING: u32 = 3;
 /// The state of the scrub that other parts of the replica need.
 #[derive(Debug, Default)]
 pub(super) struct HistoryScrub {
-    /// Replaces the interval in the options.
-    pub(super) interval: Mutex<Option<Duration>>,
     /// The segments that may be intact and cannot be read, by first offset: the failures in a row, and the last error.
     unread: Mutex<BTreeMap<u64, (u32, String)>>,
 }
@@ -51,8 +49,7 @@ pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let mut scrubbed = beginning(&shared, disk.host.wall_ms()).unwrap_or(0);
     let mut is_partial = scrubbed > 0;
     loop {
-        let interval = disk.scrub.interval.lock().unwrap_or(disk.options.scrub_interval);
-        disk.host.sleep(interval).await;
+        disk.host.sleep(disk.options.scrub_interval).await;
         let mut reported = disk.checkpoints.corrupt_segments().segments();
         reported.extend(disk.scrub.unread.lock().keys().copied());
         if let Some(&first) = reported.iter().find(|it| **it > rechecked).or(reported.first()) {

@@ -1,7 +1,6 @@
 //! Repairs corrupt history segments with the copies of other nodes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga_core::Fault;
 use catga_host::BoxFuture;
@@ -26,14 +25,6 @@ impl Repairable for ReplicaChunks {
 
     fn scrub(&self, after: u64) -> Option<u64> {
         self.shared().ok()?.archive().ok()?.scrub(after)
-    }
-
-    fn set_scrub_interval(&self, interval: Duration) {
-        if let Ok(shared) = self.shared()
-            && let Some(disk) = &shared.disk
-        {
-            *disk.scrub.interval.lock() = Some(interval);
-        }
     }
 
     fn damaged(&self) -> Vec<HistorySegment> {

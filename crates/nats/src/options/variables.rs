@@ -6,29 +6,21 @@ use catga_host::{Environment, VariableError};
 use super::{Login, NatsOptions, urls};
 
 impl NatsOptions {
-    /// Options from the environment of this process. See [`with_variables`](Self::with_variables).
+    /// Reads the section `nats` from the variables of this process, such as `Nats__Url`, `Nats__User` and
+    /// `Nats__TlsCa`.
     ///
     /// # Errors
     /// When a variable is invalid. The error contains no secret.
     pub fn from_env() -> Result<Self, VariableError> {
-        Self::from_variables(&Environment::of_process())
+        Self::from_settings(&SETTINGS.nats.read(&Environment::of_process()))
     }
 
-    /// As [`from_env`](Self::from_env), with these `variables`.
+    /// The options in the section `nats` of a `Config`.
     ///
     /// # Errors
-    /// As for [`from_env`](Self::from_env).
-    pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
-        Self::new(SETTINGS.nats.url.built_in()).with_variables(variables)
-    }
-
-    /// Overrides the options whose variables are set: those of the section `nats`, such as `Nats__Url`, `Nats__User`
-    /// and `Nats__TlsCa`.
-    ///
-    /// # Errors
-    /// As for [`from_env`](Self::from_env).
-    pub fn with_variables(self, variables: &Environment) -> Result<Self, VariableError> {
-        self.apply(&SETTINGS.nats.read(variables))
+    /// As for [`apply`](Self::apply).
+    pub fn from_settings(nats: &NatsSettings) -> Result<Self, VariableError> {
+        Self::new(nats.url.built_in()).apply(nats)
     }
 
     /// Overrides the options whose settings have a value.
@@ -76,7 +68,7 @@ mod tests {
     use super::*;
 
     fn from(variables: &[(&str, &str)]) -> Result<NatsOptions, VariableError> {
-        NatsOptions::from_variables(&variables.iter().copied().collect())
+        NatsOptions::from_settings(&SETTINGS.nats.read(&variables.iter().copied().collect()))
     }
 
     #[test]
@@ -88,7 +80,8 @@ mod tests {
         let variables =
             [("Nats__Url", "a, b\r\n"), ("Nats__Token", "secret"), ("Nats__Replicas", " 5")];
         let options = NatsOptions::new("c").user("app", "secret").tls_ca("ca.pem");
-        let options = options.with_variables(&variables.into_iter().collect()).expect("valid");
+        let options =
+            options.apply(&SETTINGS.nats.read(&variables.into_iter().collect())).expect("valid");
         assert_eq!(format!("{options:?}"), "NatsOptions(nats://a:4222,nats://b:4222)");
         assert!(options.login() == Some(&Login::Token("secret".into())));
         assert_eq!((options.replicas, options.tls_ca), (Some(5), Some("ca.pem".into())));

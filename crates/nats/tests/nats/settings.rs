@@ -140,7 +140,8 @@ async fn an_account_that_requires_a_limit_gets_streams_that_keep_old_records() {
     assert!(unusable(options.clone().max_bytes(10).connect().await).contains("Nats__MaxBytes"));
 
     let variables = [("Nats__MaxBytes", "1048576")].into_iter().collect();
-    let store = store(options.with_variables(&variables).expect("valid")).await;
+    let settings = catga_config::SETTINGS.nats.read(&variables);
+    let store = store(options.apply(&settings).expect("valid")).await;
     assert_eq!(store.swap_pointer(0, record(1)).await, Ok(true));
     let tape = store.create(1).await.expect("it is created");
     assert_eq!(tape.write(1, vec![vec![7; 600_000].into()]).await, Ok(()));

@@ -51,10 +51,6 @@ use crate::node::NodeInner;
 #[derive(Clone)]
 pub struct NodeHandle(pub(crate) Late<NodeInner>);
 
-/// The former name of [`NodeHandle`].
-#[deprecated(note = "renamed to `NodeHandle`")]
-pub type OwnNode = NodeHandle;
-
 impl NodeHandle {
     /// Returns the node. A service must not store the result: the node owns its services, so it would own itself and
     /// never be dropped.

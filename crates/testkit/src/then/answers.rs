@@ -45,23 +45,6 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// The former name of [`then_rejected`](Self::then_rejected).
-    #[deprecated(note = "renamed to `then_rejected`")]
-    #[track_caller]
-    pub fn then_refused(self, expected: E) -> Self
-    where
-        E: PartialEq,
-    {
-        self.then_rejected(expected)
-    }
-
-    /// The former name of [`then_rejected_as`](Self::then_rejected_as).
-    #[deprecated(note = "renamed to `then_rejected_as`")]
-    #[track_caller]
-    pub fn then_refused_as(self, expected: &str) -> Self {
-        self.then_rejected_as(expected)
-    }
-
     /// Checks that the answer is a fault with the code `expected`.
     ///
     /// # Panics

@@ -23,7 +23,7 @@ pub(crate) enum Bug {
 #[derive(Clone, Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum ShopError {
     #[error("declined")]
-    #[refusal(code = "declined")]
+    #[rejection(code = "declined")]
     Declined,
 }
 

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use catga::{Backups, Position, S3};
+use catga::admin::Backups;
+use catga::{Position, S3};
 use catga_fleet::{Server, ServerOptions, Servers};
 use catga_servers::Seaweed;
 
@@ -25,7 +26,11 @@ fn borrowed<'a>(variables: &'a [(&'static str, String)]) -> Vec<(&'static str, &
 }
 
 /// Places an order, and returns a backup that has it.
-async fn order_until_backed_up(server: &Server, key: &str, store: &Seaweed) -> catga::Backup {
+async fn order_until_backed_up(
+    server: &Server,
+    key: &str,
+    store: &Seaweed,
+) -> catga::admin::Backup {
     let answer = order(server, key).await;
     let position: Position = answer.position.expect("a header").parse().expect("valid");
     let backups = Backups::from(S3::new(URL).variables(store.variables().into_iter().collect()));

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::{Backend, Builder, Fault, Limits, NodeName, Parts, Postgres};
+use catga::{Builder, Fault, Limits, NodeName, Postgres};
 use catga_host::Host;
 use catga_journal::{Replica, ReplicaOptions};
 use catga_tests::shared_log::SharedLog;

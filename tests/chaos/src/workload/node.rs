@@ -56,15 +56,21 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
             kiosk::routes()
         }
     };
-    let nats = || Nats::from_env().map(Nats::open_port);
+    let variables = catga::Environment::of_process();
+    let nats = || Nats::from_variables(&variables).map(Nats::open_port);
     let (builder, servers) = match backend {
         Backend::Raft => (builder, None),
         Backend::Nats => (builder, Some(Servers::from(nats()?))),
-        Backend::Redis => (builder, Some(nats()?.journal(Redis::from_env()?).into())),
-        Backend::Mongodb => (builder, Some(nats()?.journal(Mongo::from_env()?).into())),
-        Backend::Postgres => {
-            (builder.tables(Postgres::from_env()?), Some(Postgres::from_env()?.into()))
+        Backend::Redis => {
+            (builder, Some(nats()?.journal(Redis::from_variables(&variables)?).into()))
         }
+        Backend::Mongodb => {
+            (builder, Some(nats()?.journal(Mongo::from_variables(&variables)?).into()))
+        }
+        Backend::Postgres => (
+            builder.tables(Postgres::from_variables(&variables)?),
+            Some(Postgres::from_variables(&variables)?.into()),
+        ),
     };
     let node = match servers {
         None => builder.cluster(Cluster::from_env()?.data_dir(data)).start().await?,

@@ -3,12 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use catga::__private::Checkpointed;
+use catga::plumbing::{
+    CommandKind, ContractList, Durable, Each, Folds, Offers, OnFailure, Plain, QueryKind, Registrar,
+};
 use catga::{
-    Aggregate, Answer, Catga, Checkpointed, Command, CommandKind, Contract, ContractList,
-    DecodeError, Delivery, DomainError, Durable, Each, EncodeError, Event, EventMeta, FoldError,
-    Folds, Handle, Message, MessagePack, Offers, OnFailure, Plain, Projection, Query, QueryKind,
-    RecordedEvent, Registrar, Request, Service, Stream, StreamEvent, StreamName, Subscriber,
-    SubscriberError, Tx, View,
+    Aggregate, Answer, Catga, Command, Contract, DecodeError, Delivery, DomainError, EncodeError,
+    Event, EventMeta, FoldError, Handle, Message, MessagePack, Projection, Query, RecordedEvent,
+    Request, Service, Stream, StreamEvent, StreamName, Subscriber, SubscriberError, Tx, View,
 };
 use serde::{Deserialize, Serialize};
 

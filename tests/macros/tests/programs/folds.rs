@@ -1,8 +1,9 @@
 //! Aggregates with and without a constructor, and their errors for misplaced events.
 
 use crate::orders::*;
+use catga::plumbing::Folds;
 use catga::prelude::*;
-use catga::{Folds, Position, Stream, StreamName};
+use catga::{Position, Stream, StreamName};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Count {

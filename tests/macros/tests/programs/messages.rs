@@ -71,18 +71,18 @@ struct Number(i64);
 #[derive(Debug, thiserror::Error, DomainError, Serialize, Deserialize)]
 enum OrderError {
     #[error("there is no such order")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound,
     #[error("there are {left} left")]
     OutOfStock { left: u32 },
     #[error("the bank does not answer")]
-    #[refusal(kind = Unavailable, transient)]
+    #[rejection(kind = Unavailable, transient)]
     BankAway(String),
 }
 
 #[derive(Debug, thiserror::Error, DomainError, Serialize, Deserialize)]
 #[error("that is no quantity")]
-#[refusal(kind = Invalid)]
+#[rejection(kind = Invalid)]
 struct NoQuantity(u32);
 
 #[test]

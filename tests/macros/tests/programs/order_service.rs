@@ -48,10 +48,10 @@ struct OrderId(Uuid);
 #[derive(Debug, PartialEq, thiserror::Error, DomainError, Serialize, Deserialize)]
 enum OrderError {
     #[error("there is no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(OrderId),
     #[error("the order is closed")]
-    #[refusal(code = "order.closed")]
+    #[rejection(code = "order.closed")]
     Closed,
 }
 

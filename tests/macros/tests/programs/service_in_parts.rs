@@ -1,8 +1,9 @@
 //! A service with methods in several modules, and a contract that it fulfils.
 
 use crate::orders::*;
+use catga::Contract;
+use catga::plumbing::ContractList;
 use catga::prelude::*;
-use catga::{Contract, ContractList};
 
 contract! {
     /// What shops may do with orders.

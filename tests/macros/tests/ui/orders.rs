@@ -46,7 +46,7 @@ pub struct OrderId(String);
 #[derive(Debug, PartialEq, Serialize, Deserialize, thiserror::Error, DomainError)]
 pub enum OrderError {
     #[error("there is no such order")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound,
 }
 

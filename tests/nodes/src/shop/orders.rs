@@ -117,7 +117,7 @@ impl Order {
 pub enum OrderError {
     /// The order does not exist.
     #[error("no order {0}")]
-    #[refusal(code = "order.not-found", kind = NotFound)]
+    #[rejection(code = "order.not-found", kind = NotFound)]
     NotFound(OrderId),
     /// The order is already cancelled.
     #[error("order {0} is cancelled")]

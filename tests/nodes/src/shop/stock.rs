@@ -3,8 +3,9 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use catga::backend::Memory;
 use catga::prelude::*;
-use catga::{Builder, Layer, Memory, ReadLevel};
+use catga::{Builder, Layer, ReadLevel};
 use tokio::time::sleep;
 
 use crate::ms;

@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 pub(crate) use std::time::Duration;
 
+use catga::admin::SagaHandle;
 pub(crate) use catga::applications::{CallFaults, Export, Import, MemoryCalls};
 pub(crate) use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::{Builder, Context, Limits, Personal, RootKeys, SagaHandle, SagaStatus};
-pub(crate) use catga::{FaultCode, Outcome, SagaState};
+pub(crate) use catga::status::SagaState;
+use catga::status::SagaStatus;
+use catga::{Builder, Context, Limits, Personal, RootKeys};
+pub(crate) use catga::{FaultCode, Outcome};
 use catga_host::{BoxFuture, Host};
 pub(crate) use catga_testkit::run;
 use catga_testkit::{VirtualHost, Wait};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use catga::Builder;
+use catga::admin::BackupError;
 use catga::tools::{Which, restore_on};
-use catga::{BackupError, Builder};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;

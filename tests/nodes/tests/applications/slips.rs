@@ -1,6 +1,6 @@
 //! Mistakes of operators and programs during the move of a module.
 
-use catga::Backups;
+use catga::admin::Backups;
 
 use crate::fixture::*;
 use crate::hand_over::{FLOW, Move, refusal, with_payments};

@@ -4,9 +4,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use catga::admin::People;
 use catga::prelude::*;
 use catga::resilience::Breaker;
-use catga::{Limits, Outside, People, Personal, RootKeys};
+use catga::{Limits, Outside, Personal, RootKeys};
 use catga_testkit::Wait;
 
 /// The address, as the mail server quotes it.

@@ -10,7 +10,7 @@ async fn send(shop: &Shop, command: Transact) {
     shop.node(ORDERS).send(command).await.expect("recorded");
 }
 
-async fn waiting(shop: &Shop) -> Vec<catga::SendStatus> {
+async fn waiting(shop: &Shop) -> Vec<catga::status::SendStatus> {
     shop.node(ORDERS).sends().list("", 100).await.expect("listed").items
 }
 

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use catga::prelude::*;
-use catga::{Cluster, ClusterStatus, ENGINE_VERSION, MemberState, NodeState, StartError};
+use catga::status::{ClusterStatus, MemberState, NodeState};
+use catga::{Cluster, ENGINE_VERSION, StartError};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;

@@ -62,7 +62,10 @@ fn a_distant_link_outlasts_the_repetition_of_a_packet() {
         test.advance(ms(200)).await;
         assert_healthy(&nodes[1]);
         let members = nodes[1].cluster().status().members;
-        assert!(members.iter().all(|it| it.state == catga::MemberState::Available), "{members:?}");
+        assert!(
+            members.iter().all(|it| it.state == catga::status::MemberState::Available),
+            "{members:?}"
+        );
     });
 }
 

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use catga::admin::Backups;
 use catga::prelude::*;
 use catga::tools::{Which, restore_on};
-use catga::{Backups, Builder, DataDir, Personal, RootKeys};
+use catga::{Builder, DataDir, Personal, RootKeys};
 use catga_host::Host;
 use catga_testkit::disk::{Call, Fault as DiskFault};
 use catga_tests::{TestCluster, ms, name};

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga::backend::{PeerCalls, PeerError};
 use catga::prelude::*;
-use catga::{MessagePack, NodeName, PeerCalls, PeerError};
+use catga::{MessagePack, NodeName};
 use catga_core::Format;
 use catga_fuzz::Choices;
 use catga_testkit::VirtualHost;

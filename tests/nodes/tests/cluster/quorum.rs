@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Limits, NodeState, Outcome, ReadLevel};
+use catga::status::NodeState;
+use catga::{FaultCode, Limits, Outcome, ReadLevel};
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_testkit::VirtualHost;

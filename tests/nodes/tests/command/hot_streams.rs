@@ -49,7 +49,7 @@ struct DepositTwice(String);
 
 /// It is not recorded.
 #[derive(Debug, PartialEq, Serialize, Deserialize, DomainError, thiserror::Error)]
-#[refusal(transient)]
+#[rejection(transient)]
 #[error("the balance is {balance}")]
 struct Overdrawn {
     balance: u64,

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use catga::history::{At, StateError};
 use catga::prelude::*;
-use catga::{At, Builder, DataDir, FaultCode, Limits, NodeHandle, StateError, Unique};
+use catga::{Builder, DataDir, FaultCode, Limits, NodeHandle, Unique};
 use catga_testkit::{Wait, run};
 use catga_tests::{TestCluster, copy_dir};
 use futures_util::future::join_all;

@@ -113,7 +113,7 @@ struct Greet(String, String);
 #[command(name = "forget")]
 struct Forget(String, String);
 
-struct Eraser(catga::People);
+struct Eraser(catga::admin::People);
 
 #[service]
 impl Eraser {

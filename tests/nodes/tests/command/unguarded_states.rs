@@ -1,7 +1,8 @@
 //! `node.state` adds no condition to a `Tx`, so a decision from the latest state is reported.
 
+use catga::NodeHandle;
+use catga::history::At;
 use catga::prelude::*;
-use catga::{At, NodeHandle};
 use catga_testkit::run;
 use catga_tests::ms;
 

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use catga::admin::People;
 use catga::prelude::*;
 use catga::tools::{Which, restore};
-use catga::{BlindIndex, Builder, DataDir, People, RootKeys, Unique};
+use catga::{BlindIndex, Builder, DataDir, RootKeys, Unique};
 use catga_testkit::{given, run};
 use catga_tests::{TestCluster, copy_dir};
 use futures_util::future::join_all;

@@ -19,10 +19,10 @@ use crate::fixture::{Client, Site};
 #[derive(Clone, Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Refused {
     #[error("booking {0} cannot be released today")]
-    #[refusal(code = "release.closed")]
+    #[rejection(code = "release.closed")]
     Closed(u32),
     #[error("the trip is full")]
-    #[refusal(code = "trip.full")]
+    #[rejection(code = "trip.full")]
     Full,
 }
 

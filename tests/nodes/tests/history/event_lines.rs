@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use catga::bridges::{MemoryBroker, Outbox};
-use catga::history::ImportProgress;
+use catga::history::{At, ImportProgress};
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{At, Builder, DataDir, FaultCode, Past, Personal, RootKeys, Unique, UniqueValue};
+use catga::{Builder, DataDir, FaultCode, Past, Personal, RootKeys, Unique, UniqueValue};
 use catga_testkit::{VirtualHost, Wait, run};
 use catga_tests::{TestCluster, copy_dir, fault, leader, ms};
 use parking_lot::Mutex;

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use catga::history::{At, Events, HistoryCursor, StateError};
 use catga::prelude::*;
-use catga::{
-    At, DataDir, Events, HistoryCursor, OnDisk, Past, Position, RecordedEvent, StateError,
-};
+use catga::{DataDir, OnDisk, Past, Position, RecordedEvent};
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::{TestCluster, leader, wait_until};
 

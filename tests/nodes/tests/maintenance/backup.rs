@@ -8,9 +8,11 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::admin::{BackupError, Backups};
 use catga::prelude::*;
+use catga::status::NodeState;
 use catga::tools::{RestoreError, Restored, Which, restore_on};
-use catga::{BackupError, Backups, Failure, FaultCode, Limits, NodeState, StartError};
+use catga::{Failure, FaultCode, Limits, StartError};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 

@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::Backups;
 use catga::prelude::*;
 use catga::tools::Which;
-use catga::{Backups, Builder, NodeName};
+use catga::{Builder, NodeName};
 use catga_cluster::{DataDirError, RestoreError};
 use catga_host::{Host, timeout};
 use catga_journal::{DirectoryObjects, Objects};

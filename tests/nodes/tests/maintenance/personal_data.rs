@@ -7,9 +7,10 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use catga::admin::People;
 use catga::prelude::*;
 use catga::tools::{Which, restore, restore_on};
-use catga::{FaultCode, People, Personal, RootKeys};
+use catga::{FaultCode, Personal, RootKeys};
 use catga_fuzz::by_tier;
 use catga_tests::{TestCluster, copy_dir};
 
@@ -379,7 +380,7 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         let owner = catga_tape::DataDir::owner(&*host.files(), Path::new("/data"));
         let (application, name) = owner.expect("readable").expect("an owner");
         let options = catga_tape::Options::new(application, name).with_data_dir(Path::new("/data"));
-        let into = catga::Backups::new("/backups");
+        let into = catga::admin::Backups::new("/backups");
         catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
         let restored = restore_on(&host, "/backups", first, "/new", "node1").await;
         assert_eq!(restored.expect("restored").erased_people, ["17"]);
@@ -391,7 +392,8 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
         let restore =
             catga::tools::restore_to_on(&host, servers, "/backups", first, "/idle", "node1");
         restore.await.expect("restored");
-        let (options, into) = (options.with_data_dir("/idle"), catga::Backups::new("/second"));
+        let (options, into) =
+            (options.with_data_dir("/idle"), catga::admin::Backups::new("/second"));
         catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
         let list = catga_journal::ErasedPeople::read(&*host.files(), Path::new("/second"));
         assert!(list.expect("readable").ids().eq(["17"]));

@@ -49,7 +49,7 @@ fn the_backup_of_a_restored_node_that_never_started_keeps_the_origin_of_its_even
         let owner = catga_tape::DataDir::owner(&*host.files(), Path::new("/idle"));
         let (application, name) = owner.expect("readable").expect("an owner");
         let options = catga_tape::Options::new(application, name).with_data_dir("/idle");
-        let into = catga::Backups::new("/second");
+        let into = catga::admin::Backups::new("/second");
         catga_tape::back_up_stopped(&host, &options, into).await.expect("a backup");
         restore(&cluster, "/second", "/restored").await;
         let point = RestorePoint::read(&*host.files(), Path::new("/restored")).expect("readable");

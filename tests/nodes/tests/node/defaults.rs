@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use catga::FaultCode;
 use catga::prelude::*;
-use catga::{FaultCode, SubscriberState};
+use catga::status::SubscriberState;
 use catga_tests::shop::*;
 use tokio::time::{Instant, sleep};
 

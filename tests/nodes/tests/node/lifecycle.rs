@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Limits, NodeHandle, NodeState, Outcome, Wiring};
+use catga::status::NodeState;
+use catga::{FaultCode, Limits, NodeHandle, Outcome, Wiring};
 use catga_tests::shop::*;
 use catga_tests::{TestCluster, fault, wait_until};
 use tokio::sync::Semaphore;

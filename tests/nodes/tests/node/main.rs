@@ -4,7 +4,6 @@ mod defaults;
 mod draining_leader;
 mod durable;
 mod file_modes;
-mod former_names;
 mod golden;
 mod lifecycle;
 mod pauses;

@@ -94,13 +94,10 @@ fn the_directory_of_a_node_on_servers_is_named_as_such() {
 
 #[test]
 fn blank_files_for_tls_and_a_blank_archive_are_errors() {
-    for name in ["CLUSTER_TLS_CA", "Nats__TlsCa", "CATGA__STORAGE__ARCHIVE"] {
+    for name in ["CLUSTER_TLS_CA", "CLUSTER_TLS_CERT", "Nats__TlsCa", "CATGA__STORAGE__ARCHIVE"] {
         let error = loader().variables([(name, "")]).load().expect_err("blank");
         assert!(error.to_string().contains(name), "{error}");
     }
-    let variables = [("CLUSTER_MEMBERS", "http://localhost:5001"), ("CLUSTER_TLS_CERT", "")];
-    let error = Cluster::from_variables(&variables.into_iter().collect()).expect_err("blank");
-    assert!(error.to_string().contains("CLUSTER_TLS_CERT: it is blank"), "{error}");
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 pub(crate) use std::time::Duration;
 
 pub(crate) use catga::prelude::*;
-pub(crate) use catga::{Breaker, FaultCode, Outcome, Rate, Retry};
+pub(crate) use catga::resilience::{Breaker, Rate, Retry};
+pub(crate) use catga::{FaultCode, Outcome};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use futures_util::FutureExt;

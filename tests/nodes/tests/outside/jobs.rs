@@ -1,6 +1,7 @@
 //! Deliveries, sends and steps, which the node retries.
 
-use catga::{Limits, SubscriberState};
+use catga::Limits;
+use catga::status::SubscriberState;
 use catga_fuzz::by_tier;
 
 use crate::outside::fixture::*;

@@ -229,7 +229,8 @@ fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
             app.power_cut().await;
             app.function = function;
             let rehearsal = Box::pin(app.builder().backend(app.backend()).rehearse());
-            let catga::Rehearsal { findings, warnings, .. } = rehearsal.await.expect("opened");
+            let catga::status::Rehearsal { findings, warnings, .. } =
+                rehearsal.await.expect("opened");
             assert_eq!(findings.is_empty(), expected.is_none_or(|it| it.starts_with("new name")));
             let all = [findings, warnings].concat();
             assert_eq!(all.len(), expected.iter().len(), "{all:?}");

@@ -283,8 +283,9 @@ fn the_empty_principal_has_its_own_keys_and_finds_a_saga_under_its_former_id() {
         let app = TestApp::start(&host, function).await;
         let call = |key: &'static str| app.node().send(Flow { number: 0 }).key(key);
         assert_ne!(call("k").principal("").await, call("k").await);
-        let answer =
-            async |saga: catga::SagaHandle<'_>| saga.status().await.expect("it exists").answer;
+        let answer = async |saga: catga::admin::SagaHandle<'_>| {
+            saga.status().await.expect("it exists").answer
+        };
         assert_ne!(answer(app.saga().principal("")).await, answer(app.saga()).await);
         // A saga that a send begins has the former id, which lacks the empty part.
         app.partner.set_transaction(|tx| {

@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
+use catga::Limits;
 use catga::prelude::*;
-use catga::{Limits, SubscriberState};
+use catga::status::SubscriberState;
 use catga_tests::shop::*;
 use catga_tests::wait_until;
 

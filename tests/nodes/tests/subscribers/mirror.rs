@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Builder;
+use catga::history::At;
 use catga::prelude::*;
-use catga::{At, Builder};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use parking_lot::Mutex;

@@ -20,14 +20,14 @@ struct Print<const RELEASE: usize> {
 
 impl<const RELEASE: usize> Subscriber for Print<RELEASE> {
     type Event = Ordered;
-    type Scope = catga::Plain;
+    type Scope = catga::plumbing::Plain;
     const NAME: &'static str = ["print", "label"][RELEASE];
 
     async fn deliver<'a>(
         &'a self,
         event: &'a Ordered,
         delivery: &'a Delivery,
-        _scope: <catga::Plain as catga::Scope>::Argument<'a>,
+        _scope: <catga::plumbing::Plain as catga::plumbing::Scope>::Argument<'a>,
     ) -> Result<(), SubscriberError> {
         self.attempts.lock().push((event.number, delivery.subscriber));
         match self.fails_at == Some(event.number) {

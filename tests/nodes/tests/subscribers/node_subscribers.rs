@@ -5,8 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::{Backend, DataDir, Limits, NodeName, Parts, SubscriberState};
+use catga::status::SubscriberState;
+use catga::{DataDir, Limits, NodeName};
 use catga_fuzz::by_tier;
 use catga_host::{Files as _, Host, Open};
 use catga_testkit::VirtualHost;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::bridges::{MemoryBroker, Outbox};
+use catga::plumbing::{Each, StartFrom};
 use catga::prelude::*;
-use catga::{Builder, DataDir, Each, StartFrom, Subscriber, SubscriberError};
+use catga::{Builder, DataDir, Subscriber, SubscriberError};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, Wait};
 use catga_tests::shop::{DeliveryProbe, Ordered, Shipped, parcels};
@@ -25,7 +26,7 @@ struct Charge<const RELEASE: usize>(Keys);
 
 impl<const RELEASE: usize> Subscriber for Charge<RELEASE> {
     type Event = Ordered;
-    type Scope = catga::Durable;
+    type Scope = catga::plumbing::Durable;
     const NAME: &'static str = ["charge", "bill"][RELEASE];
     const EACH: Each = Each::Cluster;
     const FROM: StartFrom = StartFrom::Now;

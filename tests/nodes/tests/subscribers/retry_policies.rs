@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use catga::NodeHandle;
 use catga::bridges::{Inbox, MemoryBroker};
 use catga::failures::DeliveryFailed;
 use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::{NodeHandle, SubscriberState};
+use catga::status::SubscriberState;
 use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::invoices::*;

@@ -1,7 +1,7 @@
 //! Methods with one name are one subscriber, which may continue several former ones.
 
-use catga::SubscriberState;
 use catga::prelude::*;
+use catga::status::SubscriberState;
 use catga_host::Host;
 use catga_tests::{NAMES, TestCluster};
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use catga::Limits;
+use catga::admin::DeadLetter;
 use catga::prelude::*;
-use catga::{DeadLetter, Limits};
 use catga_tests::shop::Ordered;
 use catga_tests::wait_until;
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use catga::plumbing::Each;
 use catga::prelude::*;
-use catga::{Builder, Each, FaultCode, RootKeys, SubscriberError};
+use catga::{Builder, FaultCode, RootKeys, SubscriberError};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, run};
 use catga_tests::TestCluster;

@@ -6,16 +6,15 @@ pub(crate) mod persistent_journal;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga::host::{BoxFuture, Disk, Host};
-use catga::journal::{
+use catga::backend::journal::{
     Counted, EngineVersions, Filter, Guarantees, Journal, Leadership, LogLimits, MemoryLog, Page,
     Pending, RecordedOutcome, Replica, ReplicaOptions, Watermark,
 };
+use catga::backend::{Backend, Parts};
+use catga::host::{BoxFuture, Disk, Host};
 use catga::prelude::*;
-use catga::{
-    Backend, MessageId, Offset, Parts, Position, Projection, ProjectionStatus, ReadLevel,
-    StreamName,
-};
+use catga::status::ProjectionStatus;
+use catga::{MessageId, Offset, Position, Projection, ReadLevel, StreamName};
 use catga_core::StreamSlice;
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::TokioHost;

@@ -3,8 +3,9 @@
 use std::sync::mpsc;
 use std::sync::{Mutex, OnceLock};
 
+use catga::FaultCode;
 use catga::prelude::*;
-use catga::{FaultCode, Quarantined};
+use catga::status::Quarantined;
 use catga_tests::shop::*;
 use catga_tests::wait_until;
 

@@ -8,10 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::DataDir;
 use catga::applications::CallFaults;
 use catga::prelude::*;
+use catga::status::SagaState;
 use catga::tools::{Which, restore_on};
-use catga::{DataDir, SagaState};
 use catga_host::{Host, Open, timeout};
 
 use self::programs::{InOrders, InPayments, Place, Program, Stage};

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
+use catga::ReadLevel;
+use catga::admin::MembershipError;
 use catga::prelude::*;
-use catga::{MembershipError, ReadLevel};
 use catga_host::Host;
 use tokio::sync::oneshot;
 

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use catga::{Offset, PastState, RecordedEvent, StateError};
+use catga::history::{PastState, StateError};
+use catga::{Offset, RecordedEvent};
 
 use super::{Forgettable, Invariant};
 use crate::Violation;

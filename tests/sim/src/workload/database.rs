@@ -10,9 +10,8 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga::{
-    Offset, SqlValue, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
-};
+use catga::tables::{Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore};
+use catga::{Offset, SqlValue};
 use catga_core::{Cancelled, RowSet, TableFuture, TableQuery};
 use catga_host::{Files, Host};
 use catga_sqlite::Sqlite;

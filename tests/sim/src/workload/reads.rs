@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::history::{At, Events, HistoryCursor, StateError};
 use catga::prelude::*;
-use catga::{At, Events, HistoryCursor, Message, Offset, Position, RecordedEvent, StateError};
+use catga::{Message, Offset, Position, RecordedEvent};
 use catga_host::timeout;
 use catga_testkit::VirtualHost;
 use fastrand::Rng;

@@ -1,8 +1,9 @@
 //! Half of the changes of accounts have a tenant. An account that one of them began stays closed to other tenants, also
 //! after its first event is forgotten.
 
+use catga::FaultCode;
+use catga::history::{At, StateError};
 use catga::prelude::*;
-use catga::{At, FaultCode, StateError};
 use catga_core::{Context, CurrentCall};
 
 use super::accounts::{Account, SAVINGS};

@@ -1,7 +1,7 @@
 use catga_config::Config;
 use catga_core::NodeName;
 
-use super::{Cluster, EnvironmentError};
+use super::Cluster;
 use crate::DataDir;
 
 impl Cluster {
@@ -12,7 +12,7 @@ impl Cluster {
         data: Option<DataDir>,
         config: &Config,
         name: &mut Option<NodeName>,
-    ) -> Result<Self, EnvironmentError> {
+    ) -> crate::Result<Self> {
         let (settings, section) = (config.framework(), &config.framework().cluster);
         let new = || Self { data, ..Self::new(section.id.built_in(), [""; 0]) };
         let mut cluster = former.unwrap_or_else(new);
@@ -26,7 +26,7 @@ impl Cluster {
         section.heartbeat_interval.assign(&mut cluster.heartbeat_interval)?;
         section.keepalive_timeout.assign(&mut cluster.keepalive_timeout)?;
         section.founding_wait.assign(&mut cluster.bootstrap_timeout)?;
-        let mut cluster = cluster.apply(settings, config.variables(), Vec::new())?;
+        let mut cluster = cluster.with_settings(settings)?;
         cluster.data = cluster.data.map(|data| data.apply(settings)).transpose()?;
         cluster.default_data = cluster.default_data.apply(settings)?;
         if name.is_none() {

@@ -1,43 +1,26 @@
+//! Applies the settings of a member. They come from a `Config`, or from the variables of the process.
+
 #[cfg(test)]
 mod fuzz;
 
 use std::net::{IpAddr, SocketAddr};
 
 use catga_config::{SETTINGS, Settings};
-use catga_host::{Environment, VariableError};
+use catga_host::Environment;
 
 use super::Cluster;
 use super::member_address::MemberAddress;
-use crate::DataDir;
 use crate::backend::peer_tls;
-
-/// Reports all environment variables that are invalid or missing.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{}", .faults.join("; "))]
-pub struct EnvironmentError {
-    /// The error of each variable.
-    pub faults: Vec<String>,
-}
-
-impl From<VariableError> for EnvironmentError {
-    fn from(error: VariableError) -> Self {
-        Self { faults: vec![error.to_string()] }
-    }
-}
-
-/// Returns the value, or adds its error to `faults`.
-fn valid<T>(value: Result<Option<T>, impl ToString>, faults: &mut Vec<String>) -> Option<T> {
-    value.map_err(|error| faults.push(error.to_string())).ok()?
-}
+use crate::{DataDir, Error, Result};
 
 impl Cluster {
     /// Reads the cluster from the environment: `CLUSTER_MEMBERS`, separated by commas or line ends,
     /// `CLUSTER_ID` (`catga`), and all variables of [`with_env`](Self::with_env).
     ///
     /// # Errors
-    /// When variables are missing or invalid: all of them are reported.
-    pub fn from_env() -> Result<Self, EnvironmentError> {
-        Self::from_variables(&Environment::of_process())
+    /// When a variable is missing or invalid.
+    pub fn from_env() -> Result<Self> {
+        Self::from_settings(&SETTINGS.read(&Environment::of_process()))
     }
 
     /// Overrides the options of this node with environment variables: `NODE_ID`, `PORT`, `BIND`, `DATA_DIR`,
@@ -45,76 +28,53 @@ impl Cluster {
     /// `CLUSTER_TLS_CERT` and `CLUSTER_TLS_KEY`, of which either all or none must be set.
     ///
     /// # Errors
-    /// When variables are invalid: all of them are reported.
-    pub fn with_env(self) -> Result<Self, EnvironmentError> {
-        self.with_variables(&Environment::of_process())
+    /// When a variable is invalid.
+    pub fn with_env(self) -> Result<Self> {
+        self.with_settings(&SETTINGS.read(&Environment::of_process()))
     }
 
-    /// As [`from_env`](Self::from_env), with these `variables`.
-    ///
-    /// # Errors
-    /// As for [`from_env`](Self::from_env).
-    pub fn from_variables(variables: &Environment) -> Result<Self, EnvironmentError> {
-        let (settings, mut faults) = (SETTINGS.read(variables), Vec::new());
-        let members = valid(settings.cluster.members.get(), &mut faults).unwrap_or_default();
-        if members.is_empty() && faults.is_empty() {
-            let example = "http://node1:5001,http://node2:5001,http://node3:5001";
-            faults.push(format!(
-                "CLUSTER_MEMBERS is not set: it must list all members, such as {example}"
-            ));
+    /// The cluster that `settings` describe, for `catga doctor`.
+    #[doc(hidden)]
+    pub fn from_settings(settings: &Settings) -> Result<Self> {
+        let cluster = &settings.cluster;
+        let members = cluster.members.get()?.unwrap_or_default();
+        if members.is_empty() {
+            let expected = "it must list all members, such as \
+                            http://node1:5001,http://node2:5001,http://node3:5001";
+            return Err(cluster.members.error(expected).into());
         }
-        let id = valid(settings.cluster.id.or_built_in().map(Some), &mut faults);
-        Self::new(id.unwrap_or_default(), members).apply(&settings, variables, faults)
+        Self::new(cluster.id.or_built_in()?, members).with_settings(settings)
     }
 
-    /// As [`with_env`](Self::with_env), with these `variables`.
-    ///
-    /// ```
-    /// let variables = catga::Environment::from_iter([("NODE_ID", "node1")]);
-    /// let cluster = catga::Cluster::new("orders", ["http://localhost:5001"]).with_variables(&variables)?;
-    /// # Ok::<(), catga::EnvironmentError>(())
-    /// ```
-    ///
-    /// # Errors
-    /// As for [`with_env`](Self::with_env).
-    pub fn with_variables(self, variables: &Environment) -> Result<Self, EnvironmentError> {
-        self.apply(&SETTINGS.read(variables), variables, Vec::new())
-    }
-
-    /// Applies the settings of this node. The error has `faults`, and each invalid setting.
-    pub(super) fn apply(
-        mut self,
-        Settings { node, cluster, http, .. }: &Settings,
-        variables: &Environment,
-        mut faults: Vec<String>,
-    ) -> Result<Self, EnvironmentError> {
-        self.name = valid(node.name.get(), &mut faults).or(self.name);
-        if let Some(dir) = valid(node.data_dir.get(), &mut faults) {
+    /// Overrides the options of this node with `settings`, for the launcher.
+    #[doc(hidden)]
+    pub fn with_settings(mut self, settings: &Settings) -> Result<Self> {
+        let Settings { node, cluster, http, .. } = settings;
+        node.name.assign(&mut self.name)?;
+        if let Some(dir) = node.data_dir.get()? {
             // Keeps the other options of the program's data directory.
             self.data = Some(self.data.unwrap_or_else(|| DataDir::new("")).at(dir));
         }
-        self.address = valid(cluster.address.get(), &mut faults).or(self.address);
-        if let Some(secret) = valid(cluster.secret.get(), &mut faults) {
+        cluster.address.assign(&mut self.address)?;
+        if let Some(secret) = cluster.secret.get()? {
             self = self.secret(secret);
         }
         #[cfg(feature = "tls")]
-        if let Some(tls) = valid(peer_tls::apply(self.tls.clone(), cluster), &mut faults) {
-            self = self.tls(tls);
+        {
+            self.tls = peer_tls::apply(self.tls, cluster).map_err(Error::from_text)?;
         }
         #[cfg(not(feature = "tls"))]
-        faults.extend(peer_tls::reject(cluster).err());
+        peer_tls::reject(cluster).map_err(Error::from_text)?;
         // Checked here, since `Enrolment::with_env` returns no errors.
-        valid(variables.path("CLUSTER_TLS_CA_KEY"), &mut faults);
-        if let Some(version) = valid(node.engine_version_max.get(), &mut faults) {
-            self = self.engine_version_max(version);
-        }
-        let (port, bind) =
-            (valid(http.port.get(), &mut faults), valid(http.bind.get(), &mut faults));
+        Environment::of_process().path("CLUSTER_TLS_CA_KEY")?;
+        node.engine_version_max.assign(&mut self.engine_version_max)?;
+        let port = http.port.get()?;
+        let bind = http.bind.get()?;
         if port.is_some() || bind.is_some() {
             self.listen = self.listen_address(port, bind).or(self.listen);
             self.has_listen_ip |= bind.is_some();
         }
-        if faults.is_empty() { Ok(self) } else { Err(EnvironmentError { faults }) }
+        Ok(self)
     }
 
     /// Returns the address to listen on. A missing `port` or `bind` is derived from the node's member address. Returns
@@ -148,14 +108,14 @@ mod tests {
     const MEMBERS: &str = "http://node1:5001,http://node2:5001, http://node3:5001";
 
     fn read<const N: usize>(variables: [(&str, &str); N]) -> Result<Cluster, String> {
-        Cluster::from_variables(&Environment::from_iter(variables))
+        Cluster::from_settings(&SETTINGS.read(&Environment::from_iter(variables)))
             .map_err(|error| error.to_string())
     }
 
     /// Applies one variable to `cluster`.
     fn with(cluster: &Cluster, name: &str, value: &str) -> Cluster {
         let variables = Environment::from_iter([(name, value)]);
-        cluster.clone().with_variables(&variables).expect("valid")
+        cluster.clone().with_settings(&SETTINGS.read(&variables)).expect("valid")
     }
 
     #[test]
@@ -225,18 +185,16 @@ mod tests {
     }
 
     #[test]
-    fn all_invalid_variables_are_reported_at_once() {
-        let wrong = [
+    fn an_invalid_variable_is_named() {
+        for (name, value) in [
             ("PORT", "http"),
             ("BIND", "here"),
             ("ENGINE_VERSION_MAX", "new"),
             ("CLUSTER_SECRET", " "),
             ("CLUSTER_TLS_KEY", "'key.pem'"),
-            ("CLUSTER_TLS_CA_KEY", "\"ca.key\""),
-        ];
-        let error = read(wrong).expect_err("all are invalid");
-        for wrong in wrong.into_iter().map(|(name, _)| name).chain(["CLUSTER_MEMBERS"]) {
-            assert!(error.contains(wrong), "{error}");
+        ] {
+            let error = read([("CLUSTER_MEMBERS", MEMBERS), (name, value)]).expect_err(name);
+            assert!(error.contains(name), "{error}");
         }
     }
 
@@ -244,7 +202,7 @@ mod tests {
     fn missing_variables_are_named() {
         for members in ["", " , "] {
             let error = read([("CLUSTER_MEMBERS", members)]).expect_err("no members");
-            assert!(error.starts_with("CLUSTER_MEMBERS is not set: it must list "), "{error}");
+            assert!(error.contains("CLUSTER_MEMBERS: it must list all members"), "{error}");
         }
         let one = read([
             ("CLUSTER_MEMBERS", MEMBERS),

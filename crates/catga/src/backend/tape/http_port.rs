@@ -25,7 +25,7 @@ impl Nats {
     /// use catga::prelude::*;
     /// use catga::{Nats, Routes};
     ///
-    /// let node = Catga::builder().nats(Nats::from_env()?.open_port()).start().await?;
+    /// let node = Catga::builder().nats(Nats::new("nats://nats1:4222").open_port()).start().await?;
     /// catga::serve(node, Routes::new("Orders")).await?;
     /// # Ok(())
     /// # }

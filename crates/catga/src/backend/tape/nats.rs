@@ -68,20 +68,12 @@ impl Nats {
         }
     }
 
-    /// Reads the variables of the section `nats`, such as `Nats__Url` (`nats://localhost:4222`). `Journal__In` chooses
-    /// the store: `jetstream` (the default), `redis` at `Redis__Connection`, `postgres` at `Postgres__Connection`, or
-    /// `mongodb` at `Mongo__Connection`.
+    /// Reads the section `nats`, such as `Nats__Url` (`nats://localhost:4222`), from the `variables` of a `Config`.
+    /// `Journal__In` chooses the store: `jetstream` (the default), `redis` at `Redis__Connection`, `postgres` at
+    /// `Postgres__Connection`, or `mongodb` at `Mongo__Connection`.
     ///
     /// # Errors
     /// When a variable is invalid, or chooses a store whose feature this build lacks.
-    pub fn from_env() -> Result<Self, VariableError> {
-        Self::from_variables(&Environment::of_process())
-    }
-
-    /// Like [`from_env`](Self::from_env), with other variables.
-    ///
-    /// # Errors
-    /// As for [`from_env`](Self::from_env).
     pub fn from_variables(variables: &Environment) -> Result<Self, VariableError> {
         Self::from_settings(&Arc::new(SETTINGS.read(variables)), variables)
     }
@@ -91,7 +83,7 @@ impl Nats {
         settings: &Arc<Settings>,
         variables: &Environment,
     ) -> Result<Self, VariableError> {
-        let options = NatsOptions::new(settings.nats.url.built_in()).apply(&settings.nats)?;
+        let options = NatsOptions::from_settings(&settings.nats)?;
         let mut nats = Self::with(options, Arc::clone(settings));
         nats.unused = Self::configured_stores(settings, variables)?;
         match settings.journal.r#in.get()? {

@@ -76,9 +76,3 @@ proptest! {
         let _ = JoinToken::parse(&near);
     }
 }
-
-#[test]
-#[allow(deprecated, reason = "that is what is tested")]
-fn admission_is_the_aggregate_of_a_token() {
-    let _: fn(crate::enrolment::Admission) -> JoinTokenAggregate = std::convert::identity;
-}

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Builder, Limits, Routes};
+use catga::{Builder, Limits, Routes};
 use serde_json::Value;
 
 use crate::{TOKEN, WAIT, serve};

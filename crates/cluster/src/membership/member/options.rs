@@ -20,9 +20,6 @@ pub struct MemberOptions {
     /// The secret of members that all run on this machine, if no other secret is set. See
     /// [`TransportOptions::local_secret`].
     pub local_secret: Option<LocalSecret>,
-    /// Has no effect.
-    #[deprecated(note = "every peer must prove the secret")]
-    pub keeps_way_back: bool,
     /// The certificates of this node and its peers.
     #[cfg(feature = "tls")]
     pub tls: Option<crate::Tls>,
@@ -41,7 +38,6 @@ pub struct MemberOptions {
 
 impl MemberOptions {
     /// The default options of the node at `address` in `cluster`.
-    #[allow(deprecated, reason = "each field needs a value")]
     pub fn new(
         data: DataOptions,
         cluster: impl Into<String>,
@@ -55,7 +51,6 @@ impl MemberOptions {
             address: address.into(),
             secret: None,
             local_secret: None,
-            keeps_way_back: false,
             #[cfg(feature = "tls")]
             tls: None,
             upgrade: true,

@@ -66,11 +66,7 @@ impl Nodes {
             (pace.bytes, pace.interval, pace.log_kept_bytes) = (1500, ms(20), 1500);
             let disk = DiskOptions::new(host.files(), "/data/journal".into());
             let mut disk = disk.with_pace(pace).with_segment_bytes(3000).with_repair();
-            #[expect(deprecated, reason = "both options must work")]
-            match node {
-                0 => disk.scrub_interval = self.scrub,
-                _ => opening.options.scrub_interval = self.scrub,
-            }
+            disk.scrub_interval = self.scrub;
             let options = ReplicaOptions::new(peer(node).name).with_incarnation(7).with_disk(disk);
             let opened = Replica::open(host, options, async |applier| {
                 let holds = applier.applied();

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::extract::{FromRequestParts, RawPathParams};
-use axum::http::header::AUTHORIZATION;
+use axum::http::Uri;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Uri};
-use catga_core::{Context, DomainError, Failure, FaultCode, Query};
+use catga_core::{Context, Failure, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
 use serde_json::value::RawValue;
@@ -16,12 +15,6 @@ use crate::Problem;
 use crate::auth::access::{AccessError, AdmittedClient};
 use crate::request::message::draft::{Draft, DraftOf};
 use crate::response::problem::Rejected;
-
-/// Ids that no caller has, for a field that is a text or a UUID, and for a number.
-const STRANGERS: [&str; 2] = ["ffffffff-ffff-4fff-bfff-ffffffffffff", "2147483647"];
-
-/// An `Authorization` that no caller has, for the field of `token_is`.
-const STRANGER_CREDENTIAL: &str = "Bearer ffffffff-ffff-4fff-bfff-ffffffffffff";
 
 /// A type-erased query that authorizes the readers of a stream.
 pub(crate) trait StreamCheck: Send + Sync {
@@ -40,66 +33,6 @@ pub(crate) trait StreamCheck: Send + Sync {
 pub(crate) struct ReplyCheck<M: Query> {
     pub(crate) endpoint: Endpoint,
     pub(crate) admits: fn(&M::Reply) -> bool,
-    /// Set if `admits` is not the program's own rule, and may miss how the query says no.
-    pub(crate) doubt: Option<Doubt<M>>,
-}
-
-/// What is known of a reply that `admits`.
-pub(crate) struct Doubt<M: Query> {
-    /// True if the reply alone shows that it is no refusal.
-    pub(crate) is_content: fn(&M::Reply) -> bool,
-    /// True if the replies to the reader and to a stranger show that the stream is for all callers.
-    pub(crate) is_public: fn(&M::Reply, &M::Reply) -> bool,
-}
-
-impl<M: Query> ReplyCheck<M> {
-    /// Asks the query for a caller that does not exist. If that one is admitted too, `reply` may be a no.
-    async fn is_sure(
-        &self,
-        reply: M::Reply,
-        request: &mut Parts,
-        admitted: &AdmittedClient,
-        mut context: Context,
-    ) -> Result<bool, CallError> {
-        let Some(doubt) = &self.doubt else { return Ok(true) };
-        let AdmittedClient::Caller(reader, proof) = admitted else {
-            // A guest is a stranger already.
-            return Ok((doubt.is_public)(&reply, &reply));
-        };
-        let endpoint = &self.endpoint;
-        let fields = &endpoint.caller_fields;
-        if fields.token.is_some() {
-            request.headers.insert(AUTHORIZATION, HeaderValue::from_static(STRANGER_CREDENTIAL));
-        }
-        for id in STRANGERS {
-            let mut stranger = reader.clone().with_grants(endpoint.guard.grants.clone());
-            if fields.caller.is_none() && fields.tenant.is_some() {
-                stranger.tenant = Some(id.into());
-            } else {
-                stranger.id = id.into();
-            }
-            stranger.write_to(&mut context);
-            let stranger = AdmittedClient::Caller(stranger, *proof);
-            let mut draft = DraftOf::<M>::without_body();
-            if endpoint.read(&mut draft, request, &[], &stranger, Vec::new()).await.is_err() {
-                continue;
-            }
-            return match endpoint.observer.node.ask(draft.take()).context(context).await {
-                Ok(other) if (self.admits)(&other) => Ok((doubt.is_public)(&reply, &other)),
-                Err(Failure::Fault(fault)) if fault.is_retryable() => Err(CallError::Fault(fault)),
-                // A fault proves nothing: the query may refuse unknown users, and tell the others no by its reply.
-                Err(Failure::Fault(fault)) => {
-                    Ok(matches!(fault.code(), FaultCode::Denied | FaultCode::NotFound)
-                        && (doubt.is_content)(&reply))
-                }
-                Err(Failure::Domain(error)) if error.is_transient() => {
-                    Err(CallError::Domain(Rejected::of(&error)))
-                }
-                _ => Ok(true),
-            };
-        }
-        Ok(true)
-    }
 }
 
 impl<M: Query> StreamCheck for ReplyCheck<M> {
@@ -119,21 +52,13 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
                 let mut draft = DraftOf::<M>::without_body();
                 endpoint.read(&mut draft, &mut request, &[], admitted, Vec::new()).await?;
                 let parameters = decoded_parameters(&draft.to_json(), &mut request).await;
-                let answer =
-                    endpoint.observer.node.ask(draft.take()).context(context.clone()).await;
+                let answer = endpoint.observer.node.ask(draft.take()).context(context).await;
                 let reply = answer.map_err(|failure| match failure {
                     Failure::Domain(error) => CallError::Domain(Rejected::of(&error)),
                     Failure::Fault(fault) => CallError::Fault(fault),
                 })?;
                 if !(self.admits)(&reply) {
                     let why = format!("`{}` has nothing for this caller at this path", M::NAME);
-                    return Err(AccessError::Denied(why).into());
-                }
-                if !self.is_sure(reply, &mut request, admitted, context).await? {
-                    let why = format!(
-                        "the reply of `{}` may be a refusal: the service must use `events_where`",
-                        M::NAME
-                    );
                     return Err(AccessError::Denied(why).into());
                 }
                 Ok::<_, CallError>(parameters)

@@ -1,8 +1,9 @@
 //! A caller gets only its own data, also if another tenant has a caller with the same id.
 
 use axum::extract::{Path, State};
+use catga::Context;
 use catga::prelude::*;
-use catga::{Context, SagaState};
+use catga::status::SagaState;
 use catga_http::{Caller, Routes, get, post};
 use serde_json::json;
 

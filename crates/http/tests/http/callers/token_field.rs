@@ -209,10 +209,11 @@ async fn openapi_lacks_the_field_and_the_refused_credentials() {
 }
 
 #[tokio::test]
-#[allow(deprecated, reason = "only `events_if` asks its query for a stranger too")]
 async fn the_query_of_a_stream_decides_by_the_token() {
     let role = get::<GetRole>().token_is("token");
-    let app = start(Routes::new("").events_if::<Board, _>("/{board}/events", role)).await;
+    let app =
+        start(Routes::new("").events_where::<Board, _>("/{board}/events", role, Option::is_some))
+            .await;
     assert_eq!(app.send("GET /tea/events", &ANN, "").await.status, 200);
     let other = [("authorization", "Token other")];
     assert_eq!(app.send("GET /tea/events", &other, "").await.status, 403);

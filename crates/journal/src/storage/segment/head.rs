@@ -61,11 +61,6 @@ pub enum FileKind {
 }
 
 impl FileKind {
-    /// The former name of [`Self::InitialMembership`].
-    #[deprecated(note = "renamed to `InitialMembership`")]
-    #[allow(non_upper_case_globals, reason = "it was a variant")]
-    pub const Charter: Self = Self::InitialMembership;
-
     const ALL: [Self; 15] = [
         Self::Log,
         Self::History,

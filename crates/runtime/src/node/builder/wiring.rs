@@ -346,12 +346,6 @@ impl Wiring {
         NodeHandle(self.node.clone())
     }
 
-    /// The former name of [`node_handle`](Self::node_handle).
-    #[deprecated(note = "renamed to `node_handle`")]
-    pub fn own_node(&self) -> NodeHandle {
-        self.node_handle()
-    }
-
     /// Notes that each message of `C` needs a handler, which [`check_contracts`](Self::check_contracts) later verifies.
     pub(crate) fn refer_to<C: Contract>(&mut self) {
         let contract = RequiredContract { name: C::NAME, messages: ContractList::of::<C>() };

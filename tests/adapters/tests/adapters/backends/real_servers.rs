@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::backend::Backend;
 use catga::prelude::*;
-use catga::{Backend, Environment, Limits, Nats, Redis, Servers};
+use catga::{Environment, Limits, Nats, Redis, Servers};
 
 use catga_servers::Port;
 use catga_tests::shop::{Runs, add, api, sum, worker};

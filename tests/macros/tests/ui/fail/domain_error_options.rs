@@ -5,10 +5,10 @@ use catga::prelude::*;
 #[derive(Debug, serde::Serialize, serde::Deserialize, thiserror::Error, DomainError)]
 enum PayError {
     #[error("no such order")]
-    #[refusal(kind = Notfound)]
+    #[rejection(kind = Notfound)]
     NotFound,
     #[error("closed")]
-    #[refusal(codes = "order.closed", retryable)]
+    #[rejection(codes = "order.closed", retryable)]
     Closed,
 }
 

@@ -188,7 +188,7 @@ fn a_handler_cannot_use_a_stream_of_another_shard() {
         }
         let read = bank.nodes[0].events().stream::<Account>(&1_u64).page(1).await;
         assert_eq!(read.expect_err("it is elsewhere").code(), FaultCode::WrongShard);
-        let state = bank.nodes[0].state::<Account>(&1_u64).at(catga::At::Latest).await;
+        let state = bank.nodes[0].state::<Account>(&1_u64).at(catga::history::At::Latest).await;
         assert!(state.is_err_and(|it| it.to_string().contains("`accounts-1`")));
         assert_eq!(bank.nodes[0].send(Act(0, 9, How::Append)).await, Ok(()));
         assert_eq!(bank.bookings().await.concat(), [1]);

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
+use catga::admin::People;
 use catga::applications::transport::{CallRequest, CallTransport};
 use catga::host::Host;
 use catga::http::get;
 use catga::utoipa::{self, ToSchema};
-use catga::{Builder, DataDir, People, Personal, RootKeys, Routes};
+use catga::{Builder, DataDir, Personal, RootKeys, Routes};
 use catga_testkit::VirtualHost;
 use catga_tests::copy_dir;
 use parking_lot::Mutex;

@@ -31,7 +31,7 @@ pub(super) struct Place {
 #[derive(Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 pub(super) enum SoldOut {
     #[error("it is sold out")]
-    #[refusal(code = "sold-out", transient)]
+    #[rejection(code = "sold-out", transient)]
     Today,
 }
 

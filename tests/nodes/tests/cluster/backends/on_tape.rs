@@ -4,9 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::MembershipError;
 use catga::prelude::*;
+use catga::status::MemberState;
 use catga::tools::{Which, restore_to_on};
-use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, MemberState, MembershipError, Servers};
+use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, Servers};
 use catga_host::{Host, Open};
 use catga_testkit::disk::Lost;
 use catga_testkit::{VirtualHost, run};

@@ -26,7 +26,7 @@ struct Ring {
 #[derive(DomainError, Clone, Debug, PartialEq, thiserror::Error, Serialize, Deserialize)]
 enum BellError {
     #[error("it is being cleaned")]
-    #[refusal(transient)]
+    #[rejection(transient)]
     Busy,
 }
 

@@ -48,7 +48,7 @@ struct Deliver;
 #[derive(Clone, Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum NoGrant {
     #[error("the caller may not ship")]
-    #[refusal(kind = Forbidden)]
+    #[rejection(kind = Forbidden)]
     Ship,
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use catga::{FaultCode, Limits, MemberState, NodeState, Outcome};
+use catga::status::{MemberState, NodeState};
+use catga::{FaultCode, Limits, Outcome};
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Runs, Sum, put, stock};

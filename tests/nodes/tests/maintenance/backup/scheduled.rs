@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::{Backup, BackupError, Backups};
 use catga::prelude::*;
 use catga::tools::Which;
-use catga::{Backup, BackupError, Backups, Builder, StartError};
+use catga::{Builder, StartError};
 use catga_host::Host;
 use catga_journal::{DirectoryObjects, Objects};
 use catga_testkit::disk::{Call, Fault};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use catga::{Backups, Builder};
+use catga::Builder;
+use catga::admin::Backups;
 use catga_host::Host;
 use catga_journal::{DirectoryObjects, Objects};
 use catga_testkit::{VirtualHost, run};

@@ -1,5 +1,6 @@
+use catga::DataDir;
+use catga::status::NodeState;
 use catga::tools::{EventReaders, Rebuild, check_without_ended};
-use catga::{DataDir, NodeState};
 use catga_host::Host;
 use catga_journal::segment::decompressed;
 use catga_tests::TestCluster;

@@ -1,6 +1,7 @@
 use std::sync::atomic::Ordering;
 
-use catga::{At, Limits, StateError};
+use catga::Limits;
+use catga::history::{At, StateError};
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::office::*;

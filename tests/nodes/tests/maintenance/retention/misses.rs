@@ -24,7 +24,7 @@ fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
         change(node, 1, &[Fill(2), End]).await.expect("ended");
         change(node, 2, &[Create]).await.expect("created");
         app.pass(3 * MINUTE).await;
-        let first = async |events: catga::Events| {
+        let first = async |events: catga::history::Events| {
             events.live().next().await.expect("an event").expect("readable").meta.version
         };
         assert_eq!(first(node.events().stream::<Purse>(&1_u32)).await, 4);

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Builder, FaultCode, SagaState};
+use catga::status::SagaState;
+use catga::{Builder, FaultCode};
 use catga_tests::shop::*;
 use futures_util::future::select;
 
@@ -104,7 +105,7 @@ pub(crate) async fn expect_whole(node: &Node) {
     node.publish(Arrived { gate: 1 }).await.expect("published");
     assert_eq!(answer("goes-on").await.as_deref(), Ok("booked and arrived"));
     let status = wait_until_ended(node, "is-cancelled").await;
-    assert_eq!(status.steps[0].compensation_state, Some(catga::CompensationState::Done));
+    assert_eq!(status.steps[0].compensation_state, Some(catga::status::CompensationState::Done));
 }
 
 pub(crate) async fn expect_versions(node: &Node) {
@@ -112,7 +113,7 @@ pub(crate) async fn expect_versions(node: &Node) {
     assert_eq!(status.answer_of::<Fare>(), Some(Ok(250)));
 }
 
-async fn wait_until_ended(node: &Node, key: &str) -> catga::SagaStatus {
+async fn wait_until_ended(node: &Node, key: &str) -> catga::status::SagaStatus {
     loop {
         let status = node.saga::<Trip>(key).status().await.expect("it exists");
         if status.summary.state != SagaState::Compensating {

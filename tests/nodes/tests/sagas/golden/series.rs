@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::time::Duration;
 
+use catga::DataDir;
 use catga::prelude::*;
-use catga::{DataDir, SagaState};
+use catga::status::SagaState;
 use catga_testkit::Wait;
 use catga_tests::copy_dir;
 

@@ -2,10 +2,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use catga::Limits;
 use catga::bridges::{BrokerMessage, CommandRow, Inbox, MemoryBroker, Outbox};
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{Limits, SubscriberState};
+use catga::status::SubscriberState;
 use catga_tests::ledger::*;
 
 use crate::subscribers::bridges::outbox::TRACE;

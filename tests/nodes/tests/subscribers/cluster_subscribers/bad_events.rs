@@ -5,7 +5,8 @@ use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Limits, SubscriberState};
+use catga::status::SubscriberState;
+use catga::{FaultCode, Limits};
 use catga_host::Host;
 use catga_testkit::{SkippingHost, VirtualHost, Wait};
 use catga_tests::TestCluster;

@@ -1,7 +1,7 @@
 //! The times of the events that subscribers record, and searches by time.
 
+use catga::history::{At, StateError};
 use catga::prelude::*;
-use catga::{At, StateError};
 use catga_testkit::{Wait, time};
 use catga_tests::shop::{DeliveryProbe, OrderItem, Shipment, parcels};
 

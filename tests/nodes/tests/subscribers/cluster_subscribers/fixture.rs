@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::DeadLetter;
 use catga::prelude::*;
-use catga::{DeadLetter, Limits, ReadLevel, SubscriberStatus};
+use catga::status::SubscriberStatus;
+use catga::{Limits, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::shop::{DeliveryProbe, GetParcelHistory, OrderItem, parcels};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use catga::{Each, SubscriberState};
+use catga::plumbing::Each;
+use catga::status::SubscriberState;
 use catga_host::Host;
 use catga_tests::shop::GetParcelHistory;
 

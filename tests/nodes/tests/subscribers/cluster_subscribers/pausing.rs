@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::Limits;
 use catga::prelude::*;
-use catga::{Limits, SubscriberState};
+use catga::status::SubscriberState;
 use catga_host::Host;
 use catga_tests::shop::Parcel;
 

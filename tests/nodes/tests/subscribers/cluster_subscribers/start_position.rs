@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::plumbing::Each;
 use catga::prelude::*;
-use catga::{Each, StartFault, Subscriber, SubscriberError};
+use catga::{StartFault, Subscriber, SubscriberError};
 use catga_host::Host;
 use catga_tests::shop::{DeliveryProbe, OrderItem, parcels};
 use catga_tests::{NAMES, TestCluster};
@@ -64,7 +65,7 @@ struct Scales;
 
 impl Subscriber for Scales {
     type Event = Weighed;
-    type Scope = catga::Durable;
+    type Scope = catga::plumbing::Durable;
     const NAME: &'static str = "scales";
     const EACH: Each = Each::Cluster;
 

@@ -21,7 +21,8 @@ impl Purses {
 
 #[test]
 fn a_field_that_a_checkpoint_lacks_is_found_unless_it_is_omitted_for_its_value() {
-    use catga::{Checkpointed, MessagePack};
+    use catga::__private::Checkpointed;
+    use catga::MessagePack;
 
     macro_rules! rows {
         ($($item:item)*) => {$(#[derive(PartialEq, Serialize, Deserialize)] $item)*};
@@ -54,7 +55,8 @@ fn a_checkpoint_that_lacks_a_skipped_field_is_rebuilt() {
 
 #[test]
 fn types_that_are_only_larger_than_their_stored_values_lack_no_field() {
-    use catga::{Checkpointed, MessagePack};
+    use catga::__private::Checkpointed;
+    use catga::MessagePack;
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "kind", content = "value")]
     enum Adjacent {
@@ -74,7 +76,8 @@ fn types_that_are_only_larger_than_their_stored_values_lack_no_field() {
 
 #[test]
 fn a_value_that_is_converted_only_when_it_is_written_is_found() {
-    use catga::{Checkpointed, MessagePack};
+    use catga::__private::Checkpointed;
+    use catga::MessagePack;
     fn rounded<S: serde::Serializer>(value: &f64, out: S) -> Result<S::Ok, S::Error> {
         out.serialize_f64(value.round())
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use catga::backend::{Backend, Parts};
 use catga::host::Host;
-use catga::{Backend, Parts};
 use catga_core::NodeName;
 use catga_testkit::VirtualHost;
 

@@ -1,6 +1,6 @@
 //! Projections in the backups of a single node.
 
-use catga::Backups;
+use catga::admin::Backups;
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{self, CrashStates};
 

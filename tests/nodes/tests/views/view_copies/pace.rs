@@ -1,6 +1,7 @@
 //! Backups share the copy of a large view, and forgetting waits for that.
 
-use catga::{Backup, tools};
+use catga::admin::Backup;
+use catga::tools;
 use catga_testkit::SkippingHost;
 use catga_tests::leader;
 

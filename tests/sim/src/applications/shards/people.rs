@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Message, SagaState};
+use catga::status::SagaState;
+use catga::{FaultCode, Message};
 use catga_host::Host;
 use parking_lot::Mutex;
 

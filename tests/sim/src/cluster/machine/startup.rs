@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use catga::admin::Backups;
+use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::{Backend, Backups, Builder, Cluster, DataDir, Limits, Parts, StartFault};
+use catga::{Builder, Cluster, DataDir, Limits, StartFault};
 use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Role;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use catga::Offset;
+use catga::admin::Backup;
 use catga::prelude::*;
 use catga::tools::{Which, restore_on, restore_to_on};
-use catga::{Backup, Offset};
 use catga_host::Host;
 use fastrand::Rng;
 

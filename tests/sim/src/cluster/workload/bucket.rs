@@ -6,8 +6,9 @@ use std::error::Error;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use catga::admin::{Backup, Backups};
 use catga::tools::Which;
-use catga::{Backup, Backups, Builder, Timestamp};
+use catga::{Builder, Timestamp};
 use catga_core::NodeName;
 use catga_host::{Files, Host};
 use catga_journal::{DirectoryObjects, Objects};

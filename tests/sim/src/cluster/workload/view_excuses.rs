@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use catga::{Backup, Offset};
+use catga::Offset;
+use catga::admin::Backup;
 
 use crate::cluster::NODES;
 use crate::workload::features::{Feature, Features};

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga::{TableCopies, TableError, TablePlace, TableStore};
+use catga::tables::{TableCopies, TableError, TablePlace, TableStore};
 use catga_host::{Files, Open};
 use catga_journal::WholeBackup;
 use futures_util::FutureExt;

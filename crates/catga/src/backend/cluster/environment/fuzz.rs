@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use catga_config::SETTINGS;
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 
 use super::super::Cluster;
@@ -44,16 +45,14 @@ fn an_environment_is_parsed_or_its_errors_name_the_variables() {
             let (name, good) = *choices.one_of(&VARIABLES);
             variables.insert(name, mutated(&mut choices, good));
         }
-        let cluster = match Cluster::from_variables(&variables.clone().into_iter().collect()) {
+        let settings = SETTINGS.read(&variables.clone().into_iter().collect());
+        let cluster = match Cluster::from_settings(&settings) {
             Ok(cluster) => cluster,
             Err(error) => {
-                assert!(!error.faults.is_empty());
-                for fault in &error.faults {
-                    let is_named = VARIABLES.iter().any(|(name, _)| fault.contains(name));
-                    assert!(is_named || fault.contains("CLUSTER_TLS_CERT"), "{fault}");
-                }
-                let secret = variables.get("CLUSTER_SECRET");
                 let text = error.to_string();
+                let is_named = VARIABLES.iter().any(|(name, _)| text.contains(name));
+                assert!(is_named || text.contains("CLUSTER_TLS_CERT"), "{text}");
+                let secret = variables.get("CLUSTER_SECRET");
                 let is_unique = |it: &String| {
                     variables
                         .values()

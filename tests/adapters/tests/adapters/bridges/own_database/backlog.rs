@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use catga::admin::Pausable;
 use catga::prelude::*;
+use catga::status::SubscriberStatus;
 use catga::tools::{Which, restore};
-use catga::{Builder, Limits, SubscriberStatus};
+use catga::{Builder, Limits};
 
 use super::super::ledger::ledger;
 use super::{Database, IN, WAIT, books};
