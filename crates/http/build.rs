@@ -10,6 +10,10 @@ use utoipa_swagger_ui_vendored::SWAGGER_UI_VENDORED;
 /// RFC 1952, 2.3: deflated data, without a name or a time, from an unknown system.
 const GZIP_HEADER: &[u8] = &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
 
+/// Other builds of `swagger-ui-bundle.js`, which the page never loads.
+const UNUSED: [&str; 3] =
+    ["swagger-ui.js", "swagger-ui-es-bundle.js", "swagger-ui-es-bundle-core.js"];
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=build.rs");
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
@@ -19,7 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         let entry = entry?;
         let path = str::from_utf8(entry.file_path().as_bytes())?;
         let name = match Vec::from_iter(path.split('/'))[..] {
-            [_, "dist", name] if !entry.is_dir() => name,
+            [_, "dist", name] if !entry.is_dir() && !UNUSED.contains(&name) => name,
             _ => continue,
         };
         let data = archive.get_entry(entry.wayfinder())?.data();

@@ -50,6 +50,6 @@ export async function fakeFirstPage(
     const found = (await (await route.fetch({ url })).json()) as Schemas['CatgaFoundIds'];
     await route.fulfill({ json: { ...found, complete: false } });
   });
-  const json = { streams, sagaItems: [], sends, events: [], examined: 9, next: 'fake' };
+  const json = { streams, sagas: [], sends, events: [], examined: 9, next: 'fake' };
   await page.route(/history\/find/, (route) => route.fulfill({ json }), { times: 1 });
 }

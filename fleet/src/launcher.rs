@@ -311,7 +311,7 @@ impl Application {
             .rehearsing(move || services(Catga::builder()));
         // `restore --to` must use the application of the nodes. Invalid settings fail only the commands that read them.
         let loader = self.loader.clone().allow_other_sections().set("app", self.cluster_id);
-        let loader = if matches!(command, Command::Config { .. }) {
+        let loader = if command.shows_settings() {
             let read = settings::load(self, &loader, self.variables(false));
             if let Ok(config) = &read.config {
                 settings::check_refused(self, config)?;

@@ -43,7 +43,7 @@ pub(crate) struct Args {
     #[arg(value_name = "FILTER")]
     filters: Vec<String>,
     /// Print the output of the tests of PROGRAM that pass too
-    #[arg(long, aliases = ["nocapture", "no-capture"], requires = "program")]
+    #[arg(long, requires = "program")]
     show_output: bool,
     /// Only the format, the lints, and those tests of the plain command that need neither servers nor clusters of processes. It has no unit tests
     #[arg(long, conflicts_with = "long")]

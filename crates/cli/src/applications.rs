@@ -1,4 +1,4 @@
-//! Resumes imports, hands a module over to one, and lists and forgets the applications that copy events.
+//! Resumes imports, hands a module over to one, and lists and removes the applications that copy events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,8 +19,7 @@ const LIST_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// The commands for imports.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum ImportsCommand {
+pub(crate) enum ImportsCommand {
     /// Show the sends, steps and copied effects that this application or an imported one has lost by a restore.
     Lost {
         /// The name of the import, of one shard, or of all shards.
@@ -49,13 +48,11 @@ pub enum ImportsCommand {
 
 /// The commands for exports.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum ExportsCommand {
+pub(crate) enum ExportsCommand {
     /// List the applications that copy events, each with the position up to which it has them.
     List,
     /// Stop keeping events for an application that has not copied them. Its next read lists it again.
-    #[command(name = "remove", visible_alias = "forget")]
-    Forget {
+    Remove {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
         name: String,
@@ -101,7 +98,7 @@ pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
         ExportsCommand::List => {
             target.list("/cluster/importers", "importers", &["application", "position"]).await
         }
-        ExportsCommand::Forget { name } => {
+        ExportsCommand::Remove { name } => {
             let call = Call::delete(format!("/cluster/importers/{}", encoded(&name)));
             target.change(call, &format!("importer {name} is forgotten")).await
         }
@@ -128,7 +125,7 @@ fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) ->
 }
 
 fn losses(application: &str, lost: &Value) -> String {
-    let Some(jobs) = lost["jobs"].as_array() else { return lost_steps(application, lost) };
+    let jobs = items(&lost["jobs"]);
     let mut lines = vec![
         format!("what restores have broken in the calls with {application}, without direct calls:"),
         format!("copied effects: {}", lost["copiedEffects"]),
@@ -173,16 +170,4 @@ fn table_of_jobs(jobs: &[Value]) -> String {
     let blocks =
         restores.iter().map(|(heading, rows)| format!("{heading}\n{}", table_of(rows, &columns)));
     blocks.collect::<Vec<_>>().join("\n")
-}
-
-/// The list of a node with an earlier build.
-fn lost_steps(application: &str, lost: &Value) -> String {
-    let steps = items(&lost["steps"]);
-    let columns = ["command", "key", "principal", "step", "isCompensation", "at"];
-    format!(
-        "what {application} has lost, without sends and direct calls:\ncopied effects: {}\nsteps: {}\n{}",
-        lost["copiedEffects"],
-        steps.len(),
-        if steps.is_empty() { String::new() } else { table_of(steps, &columns) }
-    )
 }

@@ -11,7 +11,6 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use crate::client::Call;
-use crate::moment::moment;
 use crate::operator::Target;
 use crate::output::{add_row, quoted, table, text};
 use crate::{Done, Output, OutputFormat, Program, progress};
@@ -21,24 +20,6 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
 /// How many backups the table shows. A schedule leaves 1,440 of one day.
 const SHOWN_MAX: usize = 20;
-
-/// Parses `--which` and `--before`. They share a field, since programs construct and match `Command::Restore`.
-pub(crate) fn which(text: &str) -> Result<Which, String> {
-    // clap does not tell which name was used, and `--before 1430` must not select backup 1430.
-    let is_given = |name| {
-        std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(name))
-    };
-    let is_time = is_given("--before");
-    if is_time && is_given("--which") {
-        return Err("`--which` and `--before` exclude each other".to_owned());
-    }
-    match text.parse::<Which>() {
-        Ok(Which::Latest) => Ok(Which::Latest),
-        _ if is_time => moment(text).map(Which::Before),
-        Ok(which) => Ok(which),
-        Err(error) => moment(text).map(Which::Before).map_err(|_| error.to_string()),
-    }
-}
 
 /// Makes a backup with the node of `target`.
 pub(crate) async fn make(target: &Target) -> Done {

@@ -19,7 +19,7 @@ use crate::{Done, Output};
 
 /// The arguments of `call`.
 #[derive(Debug, Args)]
-pub struct CallCommand {
+pub(crate) struct CallCommand {
     #[command(flatten)]
     callee: CalleeOptions,
     /// The name of the command or the query, such as `payment.charge`.
@@ -45,8 +45,7 @@ pub struct CallCommand {
 
 /// The commands for contracts.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum ContractCommand {
+pub(crate) enum ContractCommand {
     /// List the commands, queries and events that an application exports to the caller.
     Show {
         /// The application.

@@ -4,8 +4,9 @@ mod run;
 
 use std::path::PathBuf;
 
+use catga::Timestamp;
 use catga::tools::Which;
-use clap::Subcommand;
+use clap::{ArgMatches, FromArgMatches, Subcommand};
 
 use crate::Output;
 use crate::applications::{ExportsCommand, ImportsCommand};
@@ -18,6 +19,7 @@ use crate::join_token::TokenCommand;
 use crate::keys::KeysCommand;
 use crate::letters::LettersCommand;
 use crate::members::MembersCommand;
+use crate::moment::moment;
 use crate::node_name::node_name;
 use crate::operator::{Paging, Target};
 use crate::passes::{Link, PassesCommand};
@@ -28,10 +30,37 @@ use crate::schedules::SchedulesCommand;
 use crate::sends::SendsCommand;
 use crate::subscribers::SubscribersCommand;
 
+/// A command of an operator, which clap has parsed. A program uses it as its subcommand, or flattens it into its own.
+#[derive(Debug)]
+pub struct Command(Operation);
+
+impl FromArgMatches for Command {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Operation::from_arg_matches(matches).map(Self)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.update_from_arg_matches(matches)
+    }
+}
+
+impl Subcommand for Command {
+    fn augment_subcommands(program: clap::Command) -> clap::Command {
+        Operation::augment_subcommands(program)
+    }
+
+    fn augment_subcommands_for_update(program: clap::Command) -> clap::Command {
+        Operation::augment_subcommands_for_update(program)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        Operation::has_subcommand(name)
+    }
+}
+
 /// The commands of an operator.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum Command {
+enum Operation {
     /// List or change the members of a cluster.
     Members {
         /// The address of any node of the cluster. Of a list, the first that answers [env: CATGA_AT].
@@ -73,15 +102,9 @@ pub enum Command {
     },
     /// Count, list, retry and discard the dead letters of subscribers, bridges, tables and sends.
     Letters {
-        /// One subscriber or table, as in earlier releases. Prefer `--source` after the command.
-        #[arg(default_value = "", hide_default_value = true, value_name = "NAME")]
-        subscriber: String,
-        /// The address of any node of the cluster. Of a list, the first that answers [env: CATGA_AT].
-        #[arg(long, global = true, default_value_t = crate::node::default_at())]
-        at: String,
-        /// The format of the result.
+        /// The node to ask.
         #[command(flatten)]
-        output: Output,
+        target: Target,
         /// What to do; the default is to count the dead letters by source and cause.
         #[command(subcommand)]
         command: Option<LettersCommand>,
@@ -232,11 +255,14 @@ pub enum Command {
         /// The name of the new node, its NODE_ID.
         #[arg(long, value_parser = node_name)]
         name: String,
-        /// The backup to restore: `latest`, or a number that `backups` shows. `--before TIME` selects the newest
-        /// backup from before a time, such as '2027-03-01 14:30 UTC' or '10m ago'; it restores nothing later than
-        /// that backup. If several journals have made backups at the same time, only a number selects one.
-        #[arg(long, visible_alias = "before", default_value = "latest", value_parser = crate::backups::which)]
+        /// The backup to restore: `latest`, or a number that `backups` shows. If several journals have made backups at
+        /// the same time, only a number selects one.
+        #[arg(long, default_value = "latest")]
         which: Which,
+        /// Restore the newest backup from before this time, such as '2027-03-01 14:30 UTC' or '10m ago'. Nothing later
+        /// than that backup is restored.
+        #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "which")]
+        before: Option<Timestamp>,
         /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
         /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
         /// With `nats`, Journal__In chooses the store, such as redis or mongodb.
@@ -255,10 +281,12 @@ pub enum Command {
         target: Target,
     },
     /// Verify all files of a stopped node's data directory, or of a backup directory, and report corrupt ones.
-    #[command(arg = crate::inspect::which_argument())]
     Verify {
         /// The directory [default: DATA_DIR].
         dir: Option<PathBuf>,
+        /// Verify only this backup: `latest`, or a number that `backups` shows.
+        #[arg(long)]
+        which: Option<Which>,
         /// The format of the result.
         #[command(flatten)]
         output: Output,

@@ -17,14 +17,12 @@ static CONFIG: Mutex<Option<Config>> = Mutex::new(None);
 
 /// What to do with the configuration.
 #[derive(Clone, Copy, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum ConfigCommand {
+pub(crate) enum ConfigCommand {
     /// Check the configuration, and show each value with its origin. Secrets are hidden.
     ///
     /// Run it with the environment and the working directory of the node. An unset setting has the value from the
     /// program's builder, or else the built-in default.
-    #[command(name = "show", visible_alias = "print")]
-    Print {
+    Show {
         /// The format of the result.
         #[command(flatten)]
         output: Output,
@@ -79,7 +77,7 @@ pub(crate) fn settings() -> Arc<Settings> {
 }
 
 pub(crate) fn run(program: &Program, command: ConfigCommand) -> Done {
-    let ConfigCommand::Print { output } = command;
+    let ConfigCommand::Show { output } = command;
     let config = program.config()?;
     output.write(&config.settings().iter().map(to_json).collect(), || {
         let mut table = table(&["setting", "value", "origin", "overrides"]);

@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The arguments of `enroll`.
 #[derive(Debug, Args)]
-pub struct Enroll {
+pub(crate) struct Enroll {
     /// The join token. Other users of the machine can read the arguments of a process: prefer JOIN_TOKEN or
     /// `--token-file`.
     token: Option<String>,

@@ -32,7 +32,7 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The input of an import.
 #[derive(Debug, Args)]
-pub struct ImportLines {
+pub(crate) struct ImportLines {
     /// A file with one event in each line, or `-` for standard input.
     file: PathBuf,
     /// The name under which the journal keeps the progress. Under another name, the events are recorded again.
@@ -47,7 +47,7 @@ pub struct ImportLines {
 
 /// The output of an export.
 #[derive(Debug, Args)]
-pub struct ExportLines {
+pub(crate) struct ExportLines {
     /// The new file, such as `events.jsonl`. With `--for-shard all`, a new directory.
     #[arg(long, value_name = "FILE")]
     into: PathBuf,

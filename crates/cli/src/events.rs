@@ -16,8 +16,7 @@ use crate::{Done, Output, OutputFormat, Program};
 
 /// The commands for recorded events.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum EventsCommand {
+pub(crate) enum EventsCommand {
     /// Read every event with the types of this program, and list the unreadable events. If any, the exit code is 1.
     Check {
         /// A data directory that no node uses, or a directory of backups [default: DATA_DIR].

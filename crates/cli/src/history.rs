@@ -19,11 +19,9 @@ const INDENT_MAX: usize = 40;
 
 /// The commands for the history.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum HistoryCommand {
+pub(crate) enum HistoryCommand {
     /// List the 100 streams that changed last.
-    #[command(name = "list", visible_alias = "streams")]
-    Streams {
+    List {
         /// Only the streams of this category, such as `order`.
         #[arg(long)]
         category: Option<String>,
@@ -72,7 +70,7 @@ pub enum HistoryCommand {
 pub(crate) async fn run(command: HistoryCommand, target: &Target) -> Done {
     let given = |text: Option<String>| encoded(&text.unwrap_or_default()).to_string();
     match command {
-        HistoryCommand::Streams { category } => {
+        HistoryCommand::List { category } => {
             let path = format!("/cluster/history/streams?category={}", given(category));
             target.show(&path, &|found| streams(items(&found["items"])) + at_least(found)).await
         }
@@ -150,8 +148,7 @@ fn found(found: &Value) -> String {
     let heads = [items(&found["streams"]), items(&found["events"])].concat();
     parts.extend((!heads.is_empty()).then(|| streams(&heads)));
     if !items(&found["sagas"]).is_empty() {
-        // An older node has only their names.
-        parts.push(sagas::tables::sagas(items(found.get("sagaItems").unwrap_or(&found["sagas"]))));
+        parts.push(sagas::tables::sagas(items(&found["sagas"])));
     }
     for send in items(&found["sends"]) {
         parts.push(format!("A send has not run: sends show {}", quoted(&printable(text(send)))));

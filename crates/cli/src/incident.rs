@@ -17,7 +17,7 @@ use crate::operator::{Target, encoded};
 
 /// The streams of an incident file.
 #[derive(Debug, Args)]
-pub struct ExportStreams {
+pub(crate) struct ExportStreams {
     /// The streams, such as `order/17`.
     #[arg(value_name = "STREAM", required = true, value_parser = NonEmptyStringValueParser::new())]
     streams: Vec<String>,

@@ -3,37 +3,14 @@
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use catga::tools::{self, ParseWhichError, Which};
+use catga::tools::{self, Which};
 use serde_json::json;
 
 use crate::{Done, Output};
 
-/// The option `--which` of `verify`. It is no field of `Command::Verify`, since programs construct and match that.
-pub(crate) fn which_argument() -> clap::Arg {
-    clap::Arg::new("which")
-        .long("which")
-        .value_name("WHICH")
-        .value_parser(|text: &str| text.parse::<Which>())
-        .help("Verify only this backup: `latest`, or a number that `backups` shows")
-}
-
-/// The value of [`which_argument`] in the arguments of the process.
-fn given_which() -> Result<Option<Which>, ParseWhichError> {
-    let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
-    while let Some(word) = words.next() {
-        if word == "--which" {
-            return words.next().map(|value| value.parse()).transpose();
-        }
-        if let Some(value) = word.strip_prefix("--which=") {
-            return value.parse().map(Some);
-        }
-    }
-    Ok(None)
-}
-
-/// Verifies the files in `dir`, or those of the backup `--which`, and prints the content or the corruption of each.
-pub(crate) fn verify(dir: &Path, output: Output) -> Done {
-    let files = match given_which()? {
+/// Verifies the files in `dir`, or those of the backup `which`, and prints the content or the corruption of each.
+pub(crate) fn verify(dir: &Path, which: Option<Which>, output: Output) -> Done {
+    let files = match which {
         Some(which) => tools::verify_backup(dir, which)?,
         None => tools::verify(dir)?,
     };

@@ -23,8 +23,7 @@ const TTL_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The commands about join tokens.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum TokenCommand {
+pub(crate) enum TokenCommand {
     /// Create a token for one new node and print it. Keep it secret: its holder can join as that node.
     Create {
         /// The name of the new node.

@@ -10,12 +10,11 @@ use crate::{Done, Output, config};
 
 /// The commands for API keys.
 #[derive(Debug, Subcommand)]
-pub enum KeysCommand {
+pub(crate) enum KeysCommand {
     /// Generate a key, print it once, and add its hash to the file of keys.
     ///
     /// Nodes that read the file accept the key within a second. To revoke it, delete its entry.
-    #[command(name = "create", visible_alias = "add")]
-    Add {
+    Create {
         /// The id of the caller. A caller may have several keys.
         id: String,
         /// A grant of the caller; repeat the option or separate grants by commas.
@@ -35,7 +34,7 @@ pub enum KeysCommand {
 }
 
 pub(crate) fn run(command: KeysCommand, output: Output) -> Done {
-    let KeysCommand::Add { id, grants, tenant, expires, file } = command;
+    let KeysCommand::Create { id, grants, tenant, expires, file } = command;
     let file = file.map_or_else(configured_file, Ok)?;
     let grants = grants.iter().flat_map(|grants| grants.split_whitespace());
     let mut caller = Principal::new(id.trim()).with_grants(grants);

@@ -1,24 +1,26 @@
 //! Counts, lists, retries and discards dead letters, whatever has failed.
 //!
-//! - [`all`] selects the dead letters of all kinds, and [`named`] those of the older form `letters NAME`.
-//! - [`queue`] sends the requests of both forms.
+//! - [`selection`] finds the dead letters that a command means.
+//! - [`queue`] sends the requests that change them.
 //! - [`progress`] finds out how a retry has ended.
 
-mod all;
-mod named;
 mod progress;
 mod queue;
+mod selection;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
+use self::queue::Queue;
+use self::selection::choose;
 use crate::Done;
-use crate::operator::Target;
+use crate::operator::{Target, encoded};
+
+const PATH: &str = "/cluster/letters";
 
 /// The commands for dead letters.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum LettersCommand {
+pub(crate) enum LettersCommand {
     /// Count the dead letters by source and cause; the default.
     Causes {
         /// Which dead letters.
@@ -72,7 +74,7 @@ pub enum LettersCommand {
 
 /// The options that select dead letters.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Filter {
+pub(crate) struct Filter {
     /// Only those of the subscriber, bridge, table or command of this name.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     source: Option<String>,
@@ -84,24 +86,38 @@ pub struct Filter {
     cause: Option<String>,
 }
 
-impl LettersCommand {
-    fn filter(&self) -> &Filter {
-        match self {
-            Self::Causes { filter }
-            | Self::List { filter, .. }
-            | Self::Retry { filter, .. }
-            | Self::Discard { filter, .. } => filter,
+pub(crate) async fn run(command: Option<LettersCommand>, target: &Target) -> Done {
+    match command.unwrap_or_else(|| LettersCommand::Causes { filter: Filter::default() }) {
+        LettersCommand::Causes { filter } => {
+            let columns = ["kind", "source", "count", "waiting", "first", "last", "cause"];
+            target
+                .list(&format!("{PATH}/causes?{}", filter.query()), "dead letters", &columns)
+                .await
         }
-    }
-}
-
-/// `name` is empty, unless the operator has used the older form `letters NAME`.
-pub(crate) async fn run(name: &str, command: Option<LettersCommand>, target: &Target) -> Done {
-    let command = command.unwrap_or_else(|| LettersCommand::Causes { filter: Filter::default() });
-    if name.is_empty() {
-        all::run(command, target).await
-    } else {
-        named::run(name, command, target.connect().await?, target.output).await
+        LettersCommand::List { filter, from, limit } => {
+            let from = from.unwrap_or_default();
+            let limit = limit.unwrap_or(100);
+            let path = format!("{PATH}?{}from={}&limit={limit}", filter.query(), encoded(&from));
+            let columns = ["id", "message", "stream", "attempts", "waiting", "running", "error"];
+            target.list(&path, "dead letters", &columns).await
+        }
+        LettersCommand::Retry { ids, filter, all, rate } => {
+            let query = filter.query();
+            if ids.is_empty() && query.is_empty() && !all {
+                return Err("name the dead letters by their ids, --source, --kind or --cause, or give --all".into());
+            }
+            let mut api = target.connect().await?;
+            let chosen = choose(&mut api, &ids, &query).await?;
+            Queue { api }.retry(chosen, rate, target.output).await
+        }
+        LettersCommand::Discard { ids, filter, count, force } => {
+            let mut api = target.connect().await?;
+            let chosen = choose(&mut api, &ids, &filter.query()).await?;
+            if ids.is_empty() {
+                check_count(chosen.len(), count)?;
+            }
+            Queue { api }.discard(&chosen, force, target.output).await
+        }
     }
 }
 

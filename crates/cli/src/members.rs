@@ -16,8 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The commands about members.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum MembersCommand {
+pub(crate) enum MembersCommand {
     /// List the members; the default.
     List,
     /// Promote a learner to a voter, once it has caught up.

@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The node that a command asks, and the format of the result.
 #[derive(Debug, Args)]
-pub struct Target {
+pub(crate) struct Target {
     /// The address of any node of the cluster. Of a list, the first that answers [env: CATGA_AT].
     #[arg(long, global = true, default_value_t = crate::node::default_at())]
     pub(crate) at: String,
@@ -30,7 +30,7 @@ pub struct Target {
 
 /// The part of a list that is shown.
 #[derive(Debug, Args)]
-pub struct Paging {
+pub(crate) struct Paging {
     /// The start of the page: the `--from` value printed after the previous page.
     #[arg(long, allow_hyphen_values = true)]
     pub(crate) from: Option<String>,
@@ -65,18 +65,7 @@ impl Target {
 
     /// Prints the page at `path`, whose items are `what`.
     pub(crate) async fn list(&self, path: &str, what: &str, columns: &[&str]) -> Done {
-        self.list_at(self.connect().await?, path, what, columns).await
-    }
-
-    /// As [`list`](Self::list), from the node that the command has asked before.
-    pub(crate) async fn list_at(
-        &self,
-        mut api: NodeApi,
-        path: &str,
-        what: &str,
-        columns: &[&str],
-    ) -> Done {
-        let json = api.get(path).await?;
+        let json = self.connect().await?.get(path).await?;
         let items = json["items"].as_array().ok_or("the response has no list of items")?;
         self.output.write(&json, || {
             if items.is_empty() {

@@ -21,7 +21,7 @@ const LIFETIME_MAX: Duration = Duration::from_hours(7 * 24);
 
 /// The options of a link to the dashboard.
 #[derive(Debug, Args)]
-pub struct Link {
+pub(crate) struct Link {
     /// What the holder may do. A viewer sees no data, a reader sees all, and an operator may also repair.
     #[arg(
         long, default_value = "operator", ignore_case = true,
@@ -42,12 +42,10 @@ pub struct Link {
 
 /// The commands for passes.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum PassesCommand {
+pub(crate) enum PassesCommand {
     /// List the passes that work.
     List,
     /// Revoke a pass, so that its link works no longer.
-    #[command(visible_alias = "remove")]
     Revoke {
         /// Its id, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -59,7 +57,8 @@ pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -
     let mut node = target.connect().await?;
     let about = node.send_as_operator(Call::get("/cluster/whoami")).await?;
     if about.status == StatusCode::NOT_FOUND {
-        let why = "this node has no dashboard: it is of an earlier release, has no operator routes, or `--at` lacks their prefix";
+        let why =
+            "this node has no dashboard: it has no operator routes, or `--at` lacks their prefix";
         return Err(CommandError::new("no-route", why).into());
     }
     if expect(about, StatusCode::OK)?.value()["hasPage"] != true {

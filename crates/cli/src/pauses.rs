@@ -10,7 +10,7 @@ use crate::output::{OutputFormat, items, quoted, text, write_lines};
 
 /// The work that a command changes.
 #[derive(Debug, Args)]
-pub struct Work {
+pub(crate) struct Work {
     /// The name, as `list` shows it.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -18,7 +18,7 @@ pub struct Work {
 
 /// A new pause.
 #[derive(Debug, Args)]
-pub struct NewPause {
+pub(crate) struct NewPause {
     #[command(flatten)]
     work: Work,
     /// A note for other operators, which `status` shows.
@@ -47,8 +47,7 @@ pub(crate) async fn run_now(kind: &str, Work { name }: Work, at: &Target) -> Don
 /// Prints a line for each pause of these `kinds`.
 pub(crate) async fn list(kinds: &[&str], at: &Target) -> Done {
     if at.output.format == OutputFormat::Text {
-        // An older build lacks the route.
-        let all = at.connect().await?.send_as_operator(Call::get("/cluster/pauses")).await?.value();
+        let all = at.connect().await?.get("/cluster/pauses").await?;
         for it in items(&all["items"]).iter().filter(|it| kinds.contains(&text(&it["kind"]))) {
             let [kind, name, by, since] =
                 ["kind", "name", "by", "since"].map(|field| text(&it[field]));

@@ -16,8 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The commands for personal data.
 #[derive(Clone, Debug, Subcommand)]
-#[non_exhaustive]
-pub enum PeopleCommand {
+pub(crate) enum PeopleCommand {
     /// Erase a person: the personal data cannot be decrypted any more.
     Erase {
         /// The id of the person, as the program has written it. Join an id of several parts by `/`.

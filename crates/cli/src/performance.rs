@@ -16,7 +16,7 @@ const PROFILE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The subcommands of `performance`.
 #[derive(Debug, Subcommand)]
-pub enum PerformanceCommand {
+pub(crate) enum PerformanceCommand {
     /// Say what slows the cluster down, and what to do about it.
     Advice,
     /// List the last slow and the last failed commands of each node.

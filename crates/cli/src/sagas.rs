@@ -25,8 +25,7 @@ use crate::{Done, Program, incident, rehearsal, search};
 
 /// The commands for sagas.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum SagasCommand {
+pub(crate) enum SagasCommand {
     /// List sagas, by default those that have not ended.
     ///
     /// With --text, --since or --until, the default state is `all`.
@@ -56,8 +55,7 @@ pub enum SagasCommand {
     /// Group the sagas that are blocked, or keep failing, by their cause.
     Groups(SagaSearch),
     /// Show the state, the steps and the answer of a saga, even after it has ended.
-    #[command(name = "show", alias = "status")]
-    Status(SagaName),
+    Show(SagaName),
     /// Stop a saga that has not answered, and compensate its steps.
     Cancel {
         /// The sagas.
@@ -128,7 +126,7 @@ pub enum SagasCommand {
 
 /// One saga.
 #[derive(Debug, Args)]
-pub struct SagaName {
+pub(crate) struct SagaName {
     /// The name of its command, such as `order.place`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,
@@ -141,7 +139,7 @@ pub struct SagaName {
 
 /// One saga that is to be changed.
 #[derive(Debug, Args)]
-pub struct SeenSaga {
+pub(crate) struct SeenSaga {
     #[command(flatten)]
     name: SagaName,
     /// Do nothing unless the saga still has this version, which `show` prints.
@@ -151,7 +149,7 @@ pub struct SeenSaga {
 
 /// Which sagas are listed or grouped.
 #[derive(Debug, Args)]
-pub struct SagaSearch {
+pub(crate) struct SagaSearch {
     /// Only the sagas in this state: `running`, `waiting`, `failing`, `paused`, `compensating`, `stuck`, `ended` or `all`.
     #[arg(long)]
     state: Option<String>,
@@ -195,7 +193,7 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
             }
             target.output.write(&found, || groups(&found))
         }
-        SagasCommand::Status(saga) => target.show(&saga.path(""), &status).await,
+        SagasCommand::Show(saga) => target.show(&saga.path(""), &status).await,
         SagasCommand::Cancel { sagas, reason } => {
             sagas.repair("cancel", Some(&reason), target).await
         }
@@ -222,7 +220,7 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
     }
 }
 
-/// Nothing if there is no `value`, since a node of an earlier release rejects unknown parameters.
+/// A further parameter of a query; empty if there is no `value`.
 fn parameter(name: &str, value: Option<&str>) -> String {
     value.map(|value| format!("&{name}={}", encoded(value))).unwrap_or_default()
 }
@@ -232,8 +230,7 @@ impl SagaSearch {
     async fn check_command(&self, found: &Value, target: &Target) -> Result<(), Box<dyn Error>> {
         let is_empty = found.as_array().is_some_and(Vec::is_empty);
         let Some(command) = self.command.as_deref().filter(|_| is_empty) else { return Ok(()) };
-        // A node of an earlier release has no catalog.
-        let catalog = target.connect().await?.get("/cluster/catalog").await.unwrap_or_default();
+        let catalog = target.connect().await?.get("/cluster/catalog").await?;
         let messages = items(&catalog["messages"]);
         let sagas = messages.iter().filter(|it| it["handler"] == "saga");
         let sagas = Vec::from_iter(sagas.filter_map(|it| it["name"].as_str()));

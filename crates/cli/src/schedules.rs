@@ -10,8 +10,7 @@ use crate::pauses::{self, NewPause, Work};
 
 /// The commands for schedules.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum SchedulesCommand {
+pub(crate) enum SchedulesCommand {
     /// List the schedules. A schedule that the node's program lacks shows no next occurrence.
     List,
     /// Pause a schedule.

@@ -53,12 +53,8 @@ pub(crate) async fn first_matches(
 /// True if the pages after `page` of `history find` may have sagas.
 fn has_older_sagas(page: &Value) -> bool {
     // `next` is `SAGAS_EVENTS[/SEND]`, with the offsets before which the two scans go on.
-    let offsets = text(&page["next"]).split('/').next().unwrap_or_default();
-    match offsets.split_once('_') {
-        Some((sagas, _)) => sagas.parse().is_ok_and(|offset: u64| offset > 1),
-        // An earlier release skips no saga, so its count tells whether the history has any.
-        None => page["examined"].as_u64() > Some(0),
-    }
+    let next = text(&page["next"]);
+    next.split_once('_').is_some_and(|(sagas, _)| sagas.parse().is_ok_and(|offset: u64| offset > 1))
 }
 
 /// A table with a last column for what a search has matched, if there is any.

@@ -11,13 +11,9 @@ use crate::pauses::{self, NewPause, Work};
 
 /// The commands for sends.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum SendsCommand {
+pub(crate) enum SendsCommand {
     /// List the sends that wait, and the dead letters, which are never due.
     List {
-        /// Only the dead letters, which are no longer retried.
-        #[arg(long)]
-        dead_letters: bool,
         /// The page.
         #[command(flatten)]
         paging: Paging,
@@ -46,7 +42,6 @@ pub enum SendsCommand {
         if_version: Option<u64>,
     },
     /// Remove a send, unless an attempt may be running.
-    #[command(visible_alias = "cancel")]
     Discard {
         /// Its name, as `list` shows it.
         #[arg(value_parser = NonEmptyStringValueParser::new())]
@@ -65,10 +60,10 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
     let query =
         |version: Option<u64>| version.map_or_else(String::new, |it| format!("?version={it}"));
     match command {
-        SendsCommand::List { dead_letters, paging } => {
-            let path = format!("/cluster/sends?deadLetters={dead_letters}&{}", paging.query());
-            let what = if dead_letters { "dead letters" } else { "sends" };
-            target.list(&path, what, &["name", "command", "due", "attempts", "lastError"]).await?;
+        SendsCommand::List { paging } => {
+            let path = format!("/cluster/sends?{}", paging.query());
+            let columns = ["name", "command", "due", "attempts", "lastError"];
+            target.list(&path, "sends", &columns).await?;
             pauses::list(&["send", "schedule"], target).await
         }
         SendsCommand::Show { name } => {

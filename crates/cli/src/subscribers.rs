@@ -12,8 +12,7 @@ use crate::pauses::{self, NewPause, Work};
 
 /// The commands for subscribers, outboxes and inboxes.
 #[derive(Debug, Subcommand)]
-#[non_exhaustive]
-pub enum SubscribersCommand {
+pub(crate) enum SubscribersCommand {
     /// List the subscribers of the node, and those that no node runs.
     List,
     /// Pause a subscriber, an outbox or an inbox on all nodes.
@@ -39,7 +38,7 @@ pub enum SubscribersCommand {
 
 /// The subscriber of a command.
 #[derive(Debug, Args)]
-pub struct Named {
+pub(crate) struct Named {
     /// The name of the subscriber, as `list` shows it.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -47,7 +46,7 @@ pub struct Named {
 
 /// The pause that a command ends.
 #[derive(Debug, Args)]
-pub struct Paused {
+pub(crate) struct Paused {
     #[command(flatten)]
     subscriber: Named,
     /// Only if it is paused at this event, as `list` shows it.

@@ -6,7 +6,6 @@ mod applications;
 mod backup;
 mod catalog;
 pub(crate) mod cluster_status;
-mod dead_letters;
 mod designer;
 mod event_lines;
 mod gate;
@@ -157,7 +156,7 @@ fn each(groups: &[&'static [AdminRoute]]) -> Vec<&'static AdminRoute> {
     groups.iter().copied().flatten().collect()
 }
 
-static RESERVED: &[&[AdminRoute]] = &[ROUTES, dead_letters::ROUTES, people::ROUTES];
+static RESERVED: &[&[AdminRoute]] = &[ROUTES, people::ROUTES];
 
 /// The routes that the program can shadow.
 static UNRESERVED: &[&[AdminRoute]] = &[

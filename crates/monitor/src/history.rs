@@ -13,7 +13,7 @@ mod streams;
 mod walk;
 
 pub use self::cause_tree::{Cause, CauseKind, CauseState, CauseTree, WrongPosition};
-pub use self::find::{FoundIds, find_id, find_id_from};
+pub use self::find::{FoundIds, find_id};
 pub use self::job::EffectJob;
 pub use self::streams::{RecentStreams, recent_streams};
 pub use self::walk::CauseTrees;

@@ -19,7 +19,7 @@ pub use answers::{MissingNode, MissingReason};
 pub use changes::{Change, ChangeKind};
 pub use history::{
     Cause, CauseKind, CauseState, CauseTree, CauseTrees, EffectJob, FoundIds, RecentStreams,
-    WrongPosition, find_id, find_id_from, recent_streams,
+    WrongPosition, find_id, recent_streams,
 };
 pub use monitor::{Monitor, ServerFacts};
 pub use nodes::{

@@ -90,7 +90,7 @@ async function request<T>(
   if (response.ok && isJson) return (isFile ? text : parseJson(text)) as T;
   if (response.ok && isChange && !text) return undefined as T;
   const problem = problemOf(response.status, isJson ? text : '', path, isChange);
-  // The 401 of a proxy, or of a node of a release without passes, says nothing about the pass.
+  // The 401 of a proxy says nothing about the pass.
   const isRejected = response.status === 401 && problem.code.startsWith('pass-');
   if (isRejected && pass === credential.pass) credential.onRejected?.(problem);
   throw problem;

@@ -6,7 +6,7 @@ export { visible } from './escape';
 export { copy, download } from './export';
 export * as format from './format';
 export { href } from './fragment';
-export { asUuid, Exact, parseJson, stringifyJson } from './json';
+export { Exact, parseJson, stringifyJson } from './json';
 export { commandLine, quote } from './quote';
 export { load, poll, type Resource } from './resource.svelte';
 export { go, route, setQuery } from './route.svelte';

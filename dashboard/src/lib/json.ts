@@ -44,11 +44,3 @@ export function stringifyJson(value: unknown, indent = 0, depth = 0): string {
   const body = items.length ? items.map((item) => line(depth + 1) + item).join() + line(depth) : '';
   return Array.isArray(value) ? `[${body}]` : `{${body}}`;
 }
-
-/** The five groups of a UUID, with the digits of its version and its variant. */
-const UUID_GROUPS = /^([\da-f]{8})([\da-f]{4})([1-8][\da-f]{3})([89ab][\da-f]{3})([\da-f]{12})$/;
-
-/** The usual spelling of `digits`, if they can be a UUID. A node gives a UUID in a payload as 32 digits. */
-export function asUuid(digits: string): string | undefined {
-  return UUID_GROUPS.exec(digits)?.slice(1).join('-');
-}

@@ -6,7 +6,7 @@ import { visible } from './escape';
 import * as format from './format';
 import { href, parseFragment } from './fragment';
 import { runJobs, type Progress } from './jobs';
-import { asUuid, parseJson, stringifyJson } from './json';
+import { parseJson, stringifyJson } from './json';
 import { Problem } from './problem';
 import { commandLine, ownEndpoint } from './quote';
 import { parts, t, tOr } from './text';
@@ -49,11 +49,6 @@ test('a shell reads each quoted key as it is', () => {
     ...KEYS,
     '',
   ]);
-});
-
-test('the digits of a UUID get their hyphens, and those of a large number do not', () => {
-  assert.equal(asUuid('550e8400e29b41d4a716446655440000'), '550e8400-e29b-41d4-a716-446655440000');
-  assert.equal(asUuid('00000000000000000000000001020304'), undefined);
 });
 
 test('JSON keeps each digit and each field', () => {

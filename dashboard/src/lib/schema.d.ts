@@ -344,12 +344,11 @@ export interface components {
             next?: string | null;
             /** @description The position of the effect with this message id, or the id itself if it is a position. */
             position: string | null;
-            sagaItems: components["schemas"]["CatgaSagaItem"][];
             /**
              * @description The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
              *     ones. Later pages may repeat them.
              */
-            sagas: components["schemas"]["CatgaNamedSaga"][];
+            sagas: components["schemas"]["CatgaSagaItem"][];
             /** @description The sends that have not run, with this id in their names or values. */
             sends: string[];
             /** @description The only shard that was searched, if the program has shards. */
@@ -392,8 +391,8 @@ export interface components {
         };
         /** @description The open jobs of a cluster, as they were last counted. */
         CatgaJobs: {
-            /** @description The commands with sends that are due, the oldest first. A node with an older build reports none. */
-            backlogs?: components["schemas"]["CatgaSendBacklog"][];
+            /** @description The commands with sends that are due, the oldest first. */
+            backlogs: components["schemas"]["CatgaSendBacklog"][];
             /**
              * Format: int64
              * @description The sends that are dead letters.
@@ -454,6 +453,8 @@ export interface components {
             kind: string;
             /** @description The name of the event or the command that has failed. */
             message: string;
+            /** @description True until a retry has used all its attempts. The attempts of an outage do not count. */
+            retrying: boolean;
             /** @description True if an attempt may be running. */
             running: boolean;
             /** @description The name of its subscriber, bridge, table or command. */
@@ -1372,15 +1373,6 @@ export interface components {
              */
             term: number;
         };
-        /** @description The dead letters of a subscriber. */
-        DeadLetters: {
-            /** @description Oldest first. */
-            deadLetters: components["schemas"]["Letter"][];
-            /** @description The events that were discarded lately, if they were asked for; for a table, their effects. A viewer does not get them. */
-            discarded?: string[] | null;
-            /** @description True if this node holds its jobs or an operator has paused the subscriber, so that retries wait. */
-            held?: boolean;
-        };
         /** @description What an acknowledged command survives. */
         Durability: {
             /**
@@ -1401,7 +1393,7 @@ export interface components {
             /** @description Their position in the journal. */
             position: string;
         };
-        /** @description A recorded event. Its payload is decoded without its type: ids and bytes are hexadecimal. */
+        /** @description A recorded event. Its payload is decoded without its type: bytes are hexadecimal, unless they are a UUID. */
         HistoryEvent: {
             /** @description The time of the command, by the clock of the node that received it. */
             at: string;
@@ -1531,35 +1523,6 @@ export interface components {
             hash: string;
             /** @description The last position that is applied. */
             position: string;
-        };
-        /** @description An event that a subscriber could not process. */
-        Letter: {
-            /** @description The time of the last attempt. */
-            at: string;
-            /**
-             * Format: int64
-             * @description The number of attempts to deliver it.
-             */
-            attempts: number;
-            /** @description The error without numbers, ids and quoted parts. A viewer does not get it. */
-            cause: string;
-            /** @description The last error. A viewer does not get it. */
-            error: string;
-            /** @description Its position, and its number within the effect. */
-            event: string;
-            /** @description Its name. */
-            name: string;
-            /** @description True until a retry has used all its attempts. The attempts of an outage do not count. */
-            retrying?: boolean;
-            /** @description True while it is being retried, so that an attempt may be running. */
-            running?: boolean;
-            /** @description Its stream. A viewer does not get it. */
-            stream: string;
-            /**
-             * Format: int64
-             * @description The number of later events of its stream that wait behind it.
-             */
-            waiting: number;
         };
         /** @description One member of a cluster. */
         Member: {

@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { asUuid, Exact, t } from '../lib';
+  import { Exact, t } from '../lib';
   import Icon from './Icon.svelte';
   import JsonValue from './JsonValue.svelte';
   import Text from './Text.svelte';
@@ -20,7 +20,6 @@
     typeof value === 'object' && value !== null && !(value instanceof Exact),
   );
   const keys = $derived(isNested ? Object.keys(value as object) : []);
-  const uuid = $derived(typeof value === 'string' ? asUuid(value) : undefined);
   let chosen = $state<boolean>();
   const open = $derived(chosen ?? (depth === 0 || (depth < 4 && keys.length <= budget)));
   let pages = $state(1);
@@ -68,7 +67,6 @@
         "<Text {value} max={CHARACTERS * pages} />" {@render more(
           t('ui.moreCharacters', { count: rest }),
         )}
-        {#if uuid}<span class="uuid dim">{t('ui.asUuid', { uuid })}</span>{/if}
       </span>
     {:else if isNested}
       <span class="dim">{Array.isArray(value) ? '[]' : '{}'}</span>
@@ -92,9 +90,6 @@
   .name {
     flex: none;
     max-width: 32ch;
-  }
-  .uuid {
-    display: block;
   }
   .inner {
     margin-left: 3px;

@@ -86,15 +86,11 @@ async fn help_starts_no_node_in_a_plain_program() {
 }
 
 #[test]
-fn config_print_shows_origins_and_no_secret() {
+fn config_show_prints_origins_and_no_secret() {
     let dir = tempfile::tempdir().expect("a directory");
     let print = |variable: &str, format: &str| {
         let mut command = program(dir.path());
-        command
-            .env(variable, "8")
-            .args(["config", "print", "-o", format])
-            .output()
-            .expect("it runs")
+        command.env(variable, "8").args(["config", "show", "-o", format]).output().expect("it runs")
     };
     let variable = "Modules__Payments__CardLimitCents";
     let settings: Vec<Value> =

@@ -284,6 +284,6 @@ fn the_setup_gets_the_section_of_the_program_and_runs_only_where_services_are_ne
         assert_eq!(run(arguments, valid), (false, Some("orders".to_owned())));
         assert_eq!(run(arguments, misspelled), (false, None));
     }
-    assert_eq!(run(&["shop", "config", "print"], valid), (true, None));
-    assert_eq!(run(&["shop", "config", "print"], misspelled), (false, None));
+    assert_eq!(run(&["shop", "config", "show"], valid), (true, None));
+    assert_eq!(run(&["shop", "config", "show"], misspelled), (false, None));
 }

@@ -57,7 +57,7 @@ pub(crate) struct Options {
     bug: Option<Failpoint>,
     /// Activates each failpoint, searches for the first seed that detects it, and writes the results to this file;
     /// --sagas, --workload and --applications select their own failpoints
-    #[arg(long, alias = "planted", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["seed", "seeds", "from", "bug"])]
     failpoints: Option<std::path::PathBuf>,
     /// Adds the coverage of the runs to this file, which may have other seeds of the same commit and scenario; not

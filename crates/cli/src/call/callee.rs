@@ -23,7 +23,7 @@ const RETURN_TIME: Duration = Duration::from_secs(1);
 
 /// An application, and the way to it.
 #[derive(Debug, Args)]
-pub struct CalleeOptions {
+pub(crate) struct CalleeOptions {
     /// The name of the application.
     application: String,
     /// Call over HTTP at this URL, or at several that commas separate. The API key in CATGA_API_KEY names the caller.

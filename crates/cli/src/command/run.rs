@@ -3,7 +3,9 @@
 use std::pin::Pin;
 use std::process::ExitCode;
 
-use super::Command;
+use catga::tools::Which;
+
+use super::{Command, Operation};
 use crate::config::{self, ConfigCommand};
 use crate::data_dir::data_dir;
 use crate::events::{self, EventsCommand};
@@ -24,22 +26,46 @@ impl Command {
     pub fn run(self, program: &Program) -> Pin<Box<dyn Future<Output = ExitCode> + '_>> {
         // Boxed, so that it is compiled once in this crate and not in each program.
         Box::pin(async move {
-            let (output, done) = (self.output(), self.perform(program).await);
+            let output = self.output();
+            let done = self.perform(program).await;
             if program.report(done, output) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         })
     }
 
     /// True if the command needs the services that [`Program::rehearsing`] names.
     pub fn needs_services(&self) -> bool {
-        matches!(self, Self::Sagas { command: sagas::SagasCommand::Check { .. }, .. })
+        matches!(self.0, Operation::Sagas { command: sagas::SagasCommand::Check { .. }, .. })
+    }
+
+    /// True if the command shows the settings, and so needs the program's own sections too.
+    pub fn shows_settings(&self) -> bool {
+        matches!(self.0, Operation::Config { .. })
+    }
+
+    /// True if the result depends on the names or directories of one shard, so that a program with shards must know
+    /// which one is meant.
+    pub fn needs_shard(&self) -> bool {
+        use Operation::{Backups, Certificates, Enroll, Restore};
+        self.needs_services()
+            || matches!(self.0, Certificates { .. } | Enroll(_))
+            || matches!(self.0, Restore { to: Some(_), .. } | Backups { dir: None, .. })
     }
 
     /// The format of the result, which an error has too.
     pub(crate) fn output(&self) -> Output {
+        self.0.output()
+    }
+
+    pub(crate) async fn perform(self, program: &Program) -> Done {
+        self.0.perform(program).await
+    }
+}
+
+impl Operation {
+    fn output(&self) -> Output {
         match self {
             Self::Members { output, .. }
             | Self::Status { output, .. }
-            | Self::Letters { output, .. }
             | Self::People { output, .. }
             | Self::Backup { output, .. }
             | Self::Backups { output, .. }
@@ -47,12 +73,13 @@ impl Command {
             | Self::Verify { output, .. }
             | Self::Keys { output, .. }
             | Self::Contract { output, .. }
-            | Self::Config { command: ConfigCommand::Print { output } }
+            | Self::Config { command: ConfigCommand::Show { output } }
             | Self::Events {
                 command: EventsCommand::Check { output, .. } | EventsCommand::Sample { output, .. },
             } => *output,
             Self::Sagas { target, .. }
             | Self::History { target, .. }
+            | Self::Letters { target, .. }
             | Self::Sends { target, .. }
             | Self::Schedules { target, .. }
             | Self::Leases { target, .. }
@@ -77,7 +104,7 @@ impl Command {
         }
     }
 
-    pub(crate) async fn perform(self, program: &Program) -> Done {
+    async fn perform(self, program: &Program) -> Done {
         if !matches!(self, Self::Sql | Self::Completions { .. }) {
             program.load_config()?;
         }
@@ -92,9 +119,7 @@ impl Command {
             Self::Passes { target, command } => {
                 passes::run(command.unwrap_or(PassesCommand::List), &target).await
             }
-            Self::Letters { subscriber, at, output, command } => {
-                letters::run(&subscriber, command, &Target { at, output }).await
-            }
+            Self::Letters { target, command } => letters::run(command, &target).await,
             Self::Subscribers { target, command } => subscribers::run(command, &target).await,
             Self::Sagas { target, command } => sagas::run(program, command, &target).await,
             Self::History { target, command } => history::run(command, &target).await,
@@ -127,11 +152,12 @@ impl Command {
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }
-            Self::Restore { from, into, name, which, to, output } => {
+            Self::Restore { from, into, name, which, before, to, output } => {
+                let which = before.map_or(which, Which::Before);
                 backups::restore(program, (&from, which), (&into, &name), to.as_deref(), output)
                     .await
             }
-            Self::Verify { dir, output } => inspect::verify(&data_dir(dir)?, output),
+            Self::Verify { dir, which, output } => inspect::verify(&data_dir(dir)?, which, output),
             Self::Dump { dir } => inspect::dump(&data_dir(dir)?),
             Self::LostEntries { dir } => inspect::lost_entries(&data_dir(dir)?),
             Self::Events { command } => events::run(program, command).await,

@@ -3,31 +3,21 @@
 //! A retried event stays a dead letter until it is delivered. A retried send stops being one at once, so the two are
 //! watched at different routes.
 
-use std::collections::BTreeMap;
-
 use hyper::StatusCode;
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::named::{self, Listed};
+use super::PATH;
 use crate::client::Call;
 use crate::failure::CommandError;
-use crate::node::{NodeApi, expect};
+use crate::node::{NodeApi, expect, rejection};
 use crate::operator::encoded;
 
 /// A dead letter as it was before its retry.
 #[derive(Debug)]
 pub(super) enum Watched {
-    /// `queue` is the name of a subscriber, or `table:NAME`.
-    Event {
-        queue: String,
-        event: String,
-        attempts: u32,
-    },
-    Send {
-        name: String,
-        version: u64,
-        is_held: bool,
-    },
+    Event { attempts: u32 },
+    Send { name: String, version: u64, is_held: bool },
 }
 
 /// The state of a dead letter after a retry request.
@@ -39,61 +29,57 @@ pub(super) enum Retried {
     Delivered,
     /// The send is gone. The node does not say whether its command was done or rejected.
     Ended,
-    /// No longer listed, but not known to be delivered.
-    Gone(&'static str),
+    Discarded,
     Failed(String),
 }
 
-/// One round of questions to a node. It reads the list of each subscriber or table once.
-#[derive(Default)]
-pub(super) struct Poll {
-    lists: BTreeMap<String, Listed>,
+/// An event that is still a dead letter, as a node shows it.
+#[derive(Deserialize)]
+struct FailedEvent {
+    attempts: u32,
+    error: String,
+    retrying: bool,
+    held: bool,
 }
 
-impl Poll {
-    pub(super) async fn state(
-        &mut self,
-        api: &mut NodeApi,
-        watched: &Watched,
-    ) -> Result<Retried, CommandError> {
-        match watched {
-            Watched::Event { queue, event, attempts } => {
-                if !self.lists.contains_key(queue) {
-                    self.lists
-                        .insert(queue.clone(), named::list(api, queue, "?discarded=true").await?);
+/// Asks a node for the state of the retried dead letter `id`.
+pub(super) async fn state(
+    api: &mut NodeApi,
+    id: &str,
+    watched: &Watched,
+) -> Result<Retried, CommandError> {
+    match watched {
+        Watched::Event { attempts } => {
+            let call = Call::get(format!("{PATH}/-?id={}", encoded(id)));
+            let answer = api.send_as_operator(call).await?;
+            match answer.status {
+                StatusCode::NOT_FOUND => Ok(Retried::Delivered),
+                StatusCode::GONE => Ok(Retried::Discarded),
+                _ => {
+                    let answer = expect(answer, StatusCode::OK)?;
+                    Ok(of_event(*attempts, answer.json().ok_or_else(|| rejection(&answer))?))
                 }
-                Ok(of_event(event, *attempts, &self.lists[queue]))
             }
-            Watched::Send { name, version, is_held } => {
-                let call = Call::get(format!("/cluster/sends/-?name={}", encoded(name)));
-                let answer = api.send_as_operator(call).await?;
-                if answer.status == StatusCode::NOT_FOUND {
-                    return Ok(Retried::Ended);
-                }
-                Ok(of_send(name, *version, *is_held, &expect(answer, StatusCode::OK)?.value()))
+        }
+        Watched::Send { name, version, is_held } => {
+            let call = Call::get(format!("/cluster/sends/-?name={}", encoded(name)));
+            let answer = api.send_as_operator(call).await?;
+            if answer.status == StatusCode::NOT_FOUND {
+                return Ok(Retried::Ended);
             }
+            Ok(of_send(name, *version, *is_held, &expect(answer, StatusCode::OK)?.value()))
         }
     }
 }
 
-/// The state of `event`, which had these `attempts` before its retry.
-fn of_event(event: &str, attempts: u32, now: &Listed) -> Retried {
-    let effect = event.rsplit_once('.').map_or("", |(effect, _)| effect);
-    match (now.dead_letters.iter().find(|letter| letter.event == event), &now.discarded) {
-        (Some(letter), _) if letter.attempts > attempts && !letter.retrying => {
-            Retried::Failed(letter.error.clone())
-        }
-        (Some(_), _) if now.held => Retried::Held,
-        (Some(_), _) => Retried::Waiting,
-        (None, Some(all))
-            if all.iter().any(|discarded| discarded == event || discarded == effect) =>
-        {
-            Retried::Gone("another operator has discarded it, so it may not have been delivered")
-        }
-        (None, Some(_)) => Retried::Delivered,
-        (None, None) => Retried::Gone(
-            "it was delivered or discarded; a node of this release does not say which",
-        ),
+/// The state of an event that had these `attempts` before its retry.
+fn of_event(attempts: u32, now: FailedEvent) -> Retried {
+    if now.attempts > attempts && !now.retrying {
+        Retried::Failed(now.error)
+    } else if now.held {
+        Retried::Held
+    } else {
+        Retried::Waiting
     }
 }
 
@@ -118,30 +104,16 @@ fn of_send(name: &str, version: u64, is_held: bool, now: &Value) -> Retried {
 
 #[cfg(test)]
 mod tests {
-    use super::super::named::tests::letter;
     use super::*;
 
     #[test]
-    fn retried_letter_is_delivered_only_if_it_is_gone_without_a_discard() {
-        let listed =
-            |dead_letters| of_event("1-0-1.0", 3, &Listed { dead_letters, ..Listed::default() });
-        assert_eq!(listed(vec![letter("1-0-1.0", 3, "no")]), Retried::Waiting);
-        assert_eq!(listed(vec![letter("1-0-1.0", 6, "never")]), Retried::Failed("never".into()));
-        let mut running = letter("1-0-1.0", 4, "not yet");
-        running.running = true;
-        assert_eq!(listed(vec![running.clone()]), Retried::Failed("not yet".into()), "an outage");
-        running.retrying = true;
-        assert_eq!(listed(vec![running]), Retried::Waiting);
-        assert!(matches!(listed(Vec::new()), Retried::Gone(_)));
-        let after = |discarded: &str| {
-            of_event(
-                "1-0-1.0",
-                3,
-                &Listed { discarded: Some(vec![discarded.into()]), ..Listed::default() },
-            )
+    fn retried_event_has_failed_only_after_its_last_attempt() {
+        let state = |attempts: u32, retrying: bool| {
+            of_event(3, FailedEvent { attempts, error: "no".to_owned(), retrying, held: false })
         };
-        assert_eq!(after("1-0-1.1"), Retried::Delivered);
-        assert!(matches!([after("1-0-1.0"), after("1-0-1")], [Retried::Gone(_), Retried::Gone(_)]));
+        assert_eq!(state(3, false), Retried::Waiting);
+        assert_eq!(state(4, true), Retried::Waiting);
+        assert_eq!(state(6, false), Retried::Failed("no".to_owned()));
     }
 
     #[test]

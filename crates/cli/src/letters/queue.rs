@@ -6,7 +6,8 @@ use hyper::StatusCode;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::progress::{Poll, Retried, Watched};
+use super::PATH;
+use super::progress::{self, Retried, Watched};
 use crate::client::Call;
 use crate::failure::CommandError;
 use crate::node::{NodeApi, rejection};
@@ -23,10 +24,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 /// The routes of a node that retry and discard dead letters.
 pub(super) struct Queue {
     pub(super) api: NodeApi,
-    /// The path below which each dead letter has its id.
-    pub(super) path: String,
-    /// The parameter by which a request names the version that it expects.
-    pub(super) version_parameter: &'static str,
 }
 
 /// A dead letter that a command changes.
@@ -65,25 +62,25 @@ impl Tally {
     }
 }
 
-impl Queue {
-    /// The path and the query of a request for `letter`. `end` follows its id, and `query` is the condition for an event.
-    fn target(&self, letter: &Chosen, end: &str, query: &str) -> String {
-        let id = encoded(&letter.id);
-        match letter.watched {
-            // A send always has its version, since another dead send may have taken its name since the listing. The
-            // name may contain slashes, which a proxy decodes or refuses in a path.
-            Watched::Send { .. } => {
-                format!("{}/-{end}?id={id}&{}", self.path, self.version_of(letter))
-            }
-            Watched::Event { .. } if query.is_empty() => format!("{}/{id}{end}", self.path),
-            Watched::Event { .. } => format!("{}/{id}{end}?{query}", self.path),
+impl Chosen {
+    /// The path and the query of a request for this dead letter. `end` follows the path, and `condition` holds for an
+    /// event.
+    fn target(&self, end: &str, condition: &str) -> String {
+        // An id may contain slashes, which a proxy decodes or refuses in a path.
+        let path = format!("{PATH}/-{end}?id={}", encoded(&self.id));
+        match self.watched {
+            // A send always has its version, since another dead send may have taken its name since the listing.
+            Watched::Send { .. } => path + &self.version_condition(),
+            Watched::Event { .. } => path + condition,
         }
     }
 
-    fn version_of(&self, letter: &Chosen) -> String {
-        format!("{}={}", self.version_parameter, letter.version)
+    fn version_condition(&self) -> String {
+        format!("&version={}", self.version)
     }
+}
 
+impl Queue {
     /// Sends the request for the dead letter `id`. Returns false, and notes why, if the node refuses it for this dead
     /// letter only: it has changed or is gone, or no node runs its subscriber.
     async fn change(
@@ -115,8 +112,9 @@ impl Queue {
         }
         let mut tally = Tally::default();
         for letter in letters {
-            let query = if force { "force=true".to_owned() } else { self.version_of(letter) };
-            let call = Call::delete(self.target(letter, "", &query));
+            let condition =
+                if force { "&force=true".to_owned() } else { letter.version_condition() };
+            let call = Call::delete(letter.target("", &condition));
             let is_recorded = self.change(&letter.id, call, &mut tally).await?;
             tally.done += usize::from(is_recorded);
         }
@@ -134,8 +132,9 @@ impl Queue {
         // Wait for the first retry alone, to see whether the cause is gone.
         let mut room = 0;
         for letter in letters {
-            let query = if letter.is_pinned { self.version_of(&letter) } else { String::new() };
-            let path = self.target(&letter, "/retry", &query);
+            let condition =
+                if letter.is_pinned { letter.version_condition() } else { String::new() };
+            let path = letter.target("/retry", &condition);
             if !self.change(&letter.id, Call::post(path, &()), &mut tally).await? {
                 continue;
             }
@@ -170,16 +169,19 @@ impl Queue {
     ) -> Result<Option<String>, CommandError> {
         let mut polls = RETRY_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         while waiting.len() > room {
-            let mut poll = Poll::default();
             let mut failed = None;
             let mut is_held = false;
             for letter in std::mem::take(waiting) {
-                match poll.state(&mut self.api, &letter.watched).await? {
+                match progress::state(&mut self.api, &letter.id, &letter.watched).await? {
                     Retried::Waiting => waiting.push(letter),
                     Retried::Held => is_held = true,
                     Retried::Delivered => tally.done += 1,
                     Retried::Ended => tally.ended += 1,
-                    Retried::Gone(why) => tally.changed.push(format!("{}: {why}", letter.id)),
+                    Retried::Discarded => {
+                        let why =
+                            "another operator has discarded it, so it may not have been delivered";
+                        tally.changed.push(format!("{}: {why}", letter.id));
+                    }
                     Retried::Failed(error) => failed = Some(error),
                 }
             }

@@ -13,7 +13,7 @@ use crate::operator::{Target, encoded};
 
 /// One saga, or several of a command.
 #[derive(Debug, Args)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// The name of its command, such as `order.place`.
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     command: String,

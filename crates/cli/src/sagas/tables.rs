@@ -5,7 +5,6 @@ use serde_json::Value;
 use crate::output::{items, lines_of, table_of, text};
 use crate::search::{progress, table_of_hits};
 
-// Scripts read columns by their places, so new ones go to the end.
 const ENDED: [&str; 7] = ["command", "key", "principal", "began", "ended", "outcome", "answerCode"];
 const ANY: [&str; 9] =
     ["command", "key", "principal", "state", "began", "reason", "awaits", "outcome", "lastError"];

@@ -49,15 +49,15 @@ async fn an_operator_settles_steps_and_resumes_an_import() -> Result<(), Box<dyn
     visits.prints(&format!("history causes {position}"), "step (tour.make) with key a of tours");
     visits.lists("exports list", 1).await;
     visits.prints("exports list", "tours");
-    visits.fails("exports forget tour", r#"the importers are ["tours"]"#);
-    visits.prints("exports forget tours", "is forgotten");
+    visits.fails("exports remove tour", r#"the importers are ["tours"]"#);
+    visits.prints("exports remove tours", "is forgotten");
     tours.fails("imports lost visit", "does not import `visit`");
     tours.fails("sagas settle tour.make a --step 0 --not-run", "waits for no other application");
 
     visits.0.shutdown().await;
     let (has_run, has_not_run) = (tour("b"), tour("c"));
     for key in ["b", "c"] {
-        let status = format!("sagas status tour.make {key}");
+        let status = format!("sagas show tour.make {key}");
         let is_unsettled = |text: String| text.contains(" visits ") && text.contains(" true ");
         WAIT.until("unsettled", || tours.run(&status).is_ok_and(is_unsettled)).await;
     }

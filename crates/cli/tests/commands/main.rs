@@ -238,12 +238,12 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     }
     let at = serve(&node, Routes::new("Visits")).await;
     let letters = |arguments: &[&str]| {
-        let arguments = [&["letters", "greet"], arguments, &["--at", at]].concat();
+        let arguments = [&["letters"], arguments, &["--at", at]].concat();
         catga(&arguments, &data)
     };
     let listed = || {
         let output = letters(&["list", "-o", "json"]);
-        serde_json::from_slice::<Value>(&output.stdout).expect("a list")
+        serde_json::from_slice::<Value>(&output.stdout).expect("a page")["items"].take()
     };
     WAIT.until("all have failed", || listed().as_array().is_some_and(|it| it.len() >= 3)).await;
     let causes = String::from_utf8(letters(&[]).stdout)?;
@@ -251,18 +251,18 @@ async fn an_operator_delivers_dead_letters_again() -> Result<(), Box<dyn Error>>
     let stopped = letters(&["retry", "--cause", "no answer"]);
     let text = String::from_utf8(stopped.stdout)?;
     assert!(!stopped.status.success() && text.contains("stopped after 0 of 3"), "{text}");
-    let unknown = letters(&["discard", "1-0-1.0"]);
+    let unknown = letters(&["discard", "subscriber:greet:1-0-1.0"]);
     assert!(String::from_utf8(unknown.stderr)?.contains("1-0-1.0 is not a dead letter"));
-    let first = listed()[0]["event"].as_str().map(str::to_owned).expect("an event");
+    let first = listed()[0]["id"].as_str().map(str::to_owned).expect("an id");
     // Three streams have failed, so the subscriber probes with each dead letter.
     assert!(String::from_utf8(letters(&["discard", &first]).stdout)?.contains("--force"));
     assert!(letters(&["discard", "--force", &first]).status.success());
     is_repaired.store(true, Ordering::Relaxed);
     WAIT.until("one is gone", || listed().as_array().is_some_and(|it| it.len() <= 2)).await;
-    let done = letters(&["retry", "--rate", "100"]);
+    let done = letters(&["retry", "--all", "--rate", "100"]);
     assert!(done.status.success(), "{done:?}");
     assert_eq!(listed(), Value::Array(Vec::new()));
-    let missing = catga(&["letters", "unknown", "--at", at], &data);
+    let missing = letters(&["retry", "subscriber:unknown:1-0-1.0"]);
     assert!(String::from_utf8(missing.stderr)?.contains("called `unknown`"));
     node.shutdown().await;
     Ok(())
@@ -275,7 +275,7 @@ async fn an_operator_adds_a_key_and_looks_after_a_node_with_callers() -> Result<
     let (data, file) = (dir.path().join("data"), dir.path().join("keys.toml"));
     let add = [
         "keys",
-        "add",
+        "create",
         "billing",
         "--grant",
         "a, catga:metrics,",
@@ -340,7 +340,7 @@ fn a_key_is_added_to_the_file_of_the_settings() -> Result<(), Box<dyn Error>> {
         let mut catga = Command::new(env!("CARGO_BIN_EXE_catga"));
         catga.env_clear().envs(variable.map(|file| ("CATGA__HTTP__API_KEYS__FILE", file)));
         let output =
-            catga.current_dir(dir.path()).args(["keys", "add", "a"]).args(options).output();
+            catga.current_dir(dir.path()).args(["keys", "create", "a"]).args(options).output();
         output.expect("it runs").status.success()
     };
     let exists = |file: &str| dir.path().join(file).exists();

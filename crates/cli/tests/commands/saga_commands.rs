@@ -37,13 +37,13 @@ async fn a_saga_is_shown_cancelled_and_repaired() {
     assert_eq!(first["items"][0]["key"], key);
     node.prints("sagas list --limit 1", "--from order.place/b");
     assert_eq!(node.json("sagas list --from order.place/b")["items"][0]["key"], "b");
-    node.prints(&format!("sagas status {saga}"), "price.note");
-    node.fails(&format!("sagas status order.place {key}"), "needs `--principal`");
+    node.prints(&format!("sagas show {saga}"), "price.note");
+    node.fails(&format!("sagas show order.place {key}"), "needs `--principal`");
 
     node.prints(&format!("sagas cancel {saga} --reason a&b"), "recorded `cancel`");
     node.prints("sagas skip order.place b", "recorded `skip`");
     node.lists("sagas list --state stuck", 2).await;
-    node.prints(&format!("sagas status {saga}"), "cancelled: a&b");
+    node.prints(&format!("sagas show {saga}"), "cancelled: a&b");
     node.fails(&format!("sagas replace {saga} --with bank.pay --json {{}}"), "amount");
     node.prints(
         &format!(r#"sagas replace {saga} --with bank.pay --json {{"amount":0}}"#),
@@ -53,7 +53,7 @@ async fn a_saga_is_shown_cancelled_and_repaired() {
     node.lists("sagas list", 0).await;
     for (saga, state) in [(&*saga, "done"), ("order.place b", "skipped")] {
         assert_eq!(
-            node.json(&format!("sagas status {saga}"))["steps"][0]["compensationState"],
+            node.json(&format!("sagas show {saga}"))["steps"][0]["compensationState"],
             state
         );
     }
@@ -100,7 +100,7 @@ async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
     assert_eq!(columns("sagas list"), of_open);
     node.prints("sagas groups", "the bank is down");
     let group = node.json("sagas groups")["groups"][0]["id"].as_str().expect("an id").to_owned();
-    let version = node.json("sagas status order.place ..")["version"].as_u64().expect("a version");
+    let version = node.json("sagas show order.place ..")["version"].as_u64().expect("a version");
     node.fails(&format!("sagas retry --version {} order.place ..", version + 1), "has version");
 
     shop.is_bank_up.store(true, Relaxed);
@@ -135,7 +135,7 @@ async fn a_group_is_skipped_only_as_it_was_seen() {
     node.fails(&format!("{skip} --seen {seen} --count 1"), "the group has 2 sagas");
     node.prints(&format!("{skip} --seen {seen} --count 2"), "2 of 2");
     node.fails(&format!("{skip} --seen {seen} --count 2"), "since they have changed: 2");
-    assert_eq!(node.json("sagas status order.place a")["repairs"], json!([]));
+    assert_eq!(node.json("sagas show order.place a")["repairs"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -149,7 +149,7 @@ async fn a_group_that_was_found_by_key_has_no_other_sagas() {
     node.lists(&format!("sagas list --cause {id}"), 2).await;
     node.prints("sagas list --cause 0123", "no open sagas in this group");
     node.prints(&format!("sagas skip order.place --cause {id} --seen {seen} --count 2"), "2 of 2");
-    assert_eq!(node.json("sagas status order.place us-1")["repairs"], json!([]));
+    assert_eq!(node.json("sagas show order.place us-1")["repairs"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,8 +158,8 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     let node = Served::start(shop.builder()).await;
     node.0.send(Bill { number: 1, after_s: 3600 }).await?;
     node.0.send(Bill { number: 2, after_s: 0 }).await?;
-    node.lists("sends list --dead-letters", 1).await;
-    node.prints("sends list --dead-letters", "the bank is down");
+    node.lists("letters list --kind send", 1).await;
+    node.prints("sends list", "the bank is down");
     node.prints("sends list --limit 1", "--from bill/2");
     node.prints("sends show bill/1", r#"{"amount":1}"#);
     node.fails("sends retry bill/1", "no attempt has failed");

@@ -29,7 +29,7 @@ fn serve(first: Value, last: Value) -> String {
 fn tables_show_what_has_matched_and_what_fails_on_another_node() {
     let finding = json!({"code": "delivery-failing", "parameters": {"subscriber": "mail"}});
     let items = ["mail", "bill"].map(|name| json!({"name": name, "state": "idle"}));
-    let all = json!({"items": items, "findings": [finding], "sagas": [{}], "sagaItems": [{"matched": "cents: 7"}]});
+    let all = json!({"items": items, "findings": [finding], "sagas": [{"matched": "cents: 7"}]});
     let url = serve(all, Value::Null);
     for (command, shown) in [
         ("subscribers list", "delivery-failing"),
@@ -45,7 +45,7 @@ fn tables_show_what_has_matched_and_what_fails_on_another_node() {
 #[test]
 fn a_search_goes_on_from_a_stream_to_its_saga() {
     let order = json!([{"stream": "order/7"}]);
-    let first = json!({"streams": order, "events": [], "examined": 5, "next": "9"});
+    let first = json!({"streams": order, "events": [], "examined": 5, "next": "9_9"});
     let url = serve(first, json!({"sagas": [{"key": "a"}], "events": order, "examined": 1}));
     assert_eq!(
         json_of(&["history", "find", "7", "--at", &url], Path::new("unused")),

@@ -32,22 +32,17 @@ fn each_command_has_a_group_in_the_help() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn common_verbs_do_what_the_former_names_do() {
+async fn list_is_the_default_verb_of_leases_and_backups() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Catga::builder().start().await.expect("it starts");
     let at = format!("--at {}", serve(&node, Routes::new("Visits")).await);
-    for (verb, former, rest) in [
-        ("leases list", "leases", &*at),
-        ("history list", "history streams", &at),
-        ("exports remove a", "exports forget a", &at),
-        ("sends cancel a", "sends discard a", &at),
-        ("config show", "config print", "-o json"),
-        ("backups list", "backups", "missing"),
-    ] {
-        let run = |it| catga(&format!("{it} {rest}").split(' ').collect::<Vec<_>>(), dir.path());
-        let output = run(verb);
+    for (command, rest) in [("leases", &*at), ("backups", "missing")] {
+        let run = |words: &str| {
+            catga(&format!("{words} {rest}").split(' ').collect::<Vec<_>>(), dir.path())
+        };
+        let output = run(&format!("{command} list"));
         assert_ne!(output.status.code(), Some(2), "{output:?}");
-        assert_eq!(output, run(former));
+        assert_eq!(output, run(command));
     }
 }
 

@@ -57,10 +57,9 @@ impl HistoryState {
 
 pub(super) const ROUTES: &[AdminRoute] = &[
     (EVENTS, |it| Box::pin(events(it))),
-    (EFFECT, |it| Box::pin(effect(it))),
     (STREAM, |it| Box::pin(stream(it))),
     (OWN_EVENTS, |it| Box::pin(events(it))),
-    (OWN_EFFECT, |it| Box::pin(effect(it))),
+    (EFFECT, |it| Box::pin(effect(it))),
 ];
 
 const NAME: QueryParam = QueryParam::text("name", "Events of this name; repeatable");
@@ -112,8 +111,8 @@ const KEY: (&str, &str) =
     ("key", "The key of the stream; the parts of a key of several are joined by `/`");
 
 const EFFECT: BuiltIn = BuiltIn {
-    path: "/events/{position}",
-    name: "HistoryAtPosition",
+    path: "/cluster/history/events/{position}",
+    name: "CatgaEffect",
     summary: "Reads the events that one command recorded",
     params: &[("position", "The position of the events")],
     query: &[],
@@ -124,9 +123,6 @@ const EFFECT: BuiltIn = BuiltIn {
 
 const OWN_EVENTS: BuiltIn =
     BuiltIn { path: "/cluster/history/events", name: "CatgaEvents", ..EVENTS };
-
-const OWN_EFFECT: BuiltIn =
-    BuiltIn { path: "/cluster/history/events/{position}", name: "CatgaEffect", ..EFFECT };
 
 async fn events(request: &mut AdminRequest) -> Answer {
     let mut parameters = Parameters::of(&request.head);
@@ -185,7 +181,7 @@ async fn effect(request: &mut AdminRequest) -> Answer {
         let page = events.page(1000).await?;
         let is_wanted = |index| place.index().is_none_or(|wanted| wanted == index);
         for event in page.events.iter().filter(|event| is_wanted(event.meta.index)) {
-            all.push(views.of(&request.node, decodes(request), event).await);
+            all.push(views.of(&request.node, event).await);
         }
         if !page.has_more {
             break;
@@ -234,14 +230,9 @@ async fn read(mut events: Events, mut parameters: Parameters, request: &AdminReq
     let next = next.with(if is_back { "before" } else { "after" }, page.next);
     let (mut events, mut views) = (Vec::new(), EventViews::default());
     for event in &page.events {
-        events.push(views.of(&request.node, decodes(request), event).await);
+        events.push(views.of(&request.node, event).await);
     }
     found(&EventList { events, next, has_more: page.has_more })
-}
-
-/// Only the routes below `/cluster/` decode the events of sagas. Clients of the older routes expect their bytes.
-fn decodes(request: &AdminRequest) -> bool {
-    request.head.uri.path().starts_with("/cluster/")
 }
 
 /// The query parameters of a request, used to build the link to the next page.

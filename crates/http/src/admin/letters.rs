@@ -76,7 +76,7 @@ const SHOW: BuiltIn = BuiltIn {
     summary: "Shows a dead letter",
     params: &[("id", "The id of the dead letter, as the list has it")],
     query: &[ID],
-    answer: "The dead letter",
+    answer: "The dead letter. For an event that was discarded lately, the status is 410 in place of 404",
     reply: Reply::Named(named!(LetterBody, "CatgaLetter")),
     ..CAUSES
 };
@@ -147,6 +147,8 @@ struct LetterBody {
     version: Option<u64>,
     /// True if an attempt may be running.
     running: bool,
+    /// True until a retry has used all its attempts. The attempts of an outage do not count.
+    retrying: bool,
     /// True if a retry would wait, since its source is paused or this node holds its jobs.
     held: bool,
 }
@@ -196,6 +198,7 @@ impl LetterBody {
             waiting: letter.waiting,
             version: None,
             running: letter.running,
+            retrying: letter.retrying,
             held: letter.held,
         };
         if !is_viewer {
@@ -281,7 +284,16 @@ async fn causes(request: &mut AdminRequest) -> Answer {
 async fn show(request: &mut AdminRequest) -> Answer {
     let id = id(request);
     let request = request.checked()?;
-    found(&LetterBody::new(existing(&request.node, &id).await?, request.is_viewer()))
+    let letters = request.node.letters();
+    if let Some(letter) = letters.get(&id).await? {
+        return found(&LetterBody::new(letter, request.is_viewer()));
+    }
+    // Read second, so that it has the discard that has removed the dead letter.
+    if letters.was_discarded(&id).await? {
+        let why = format!("{id} is not a dead letter; it was discarded");
+        return request.problem(StatusCode::GONE, FaultCode::NotFound, &why);
+    }
+    Err(missing(&id).into())
 }
 
 async fn retry(request: &mut AdminRequest) -> Answer {
@@ -308,7 +320,7 @@ async fn discard(request: &mut AdminRequest) -> Answer {
         Some(version) => letters.discard_version(&id, version).await?,
         // `Letters::discard` would not tell the operator that the dead letter is gone, or that an attempt may run.
         None => {
-            let version = existing(&request.node, &id).await?.version;
+            let version = letters.get(&id).await?.ok_or_else(|| missing(&id))?.version;
             letters.discard_version(&id, version).await?;
         }
     }
@@ -324,10 +336,7 @@ fn version(request: &mut AdminRequest) -> Option<u64> {
     request.query.one(VERSION.name, parse)
 }
 
-async fn existing(node: &Node, id: &str) -> Result<Letter, Fault> {
-    let letter = node.letters().get(id).await?;
-    letter.ok_or_else(|| {
-        let message = format!("{id} is not a dead letter; it may have been retried or discarded");
-        Fault::new(FaultCode::NotFound, message)
-    })
+fn missing(id: &str) -> Fault {
+    let message = format!("{id} is not a dead letter; it may have been retried or discarded");
+    Fault::new(FaultCode::NotFound, message)
 }

@@ -63,7 +63,7 @@ const STATUS: BuiltIn = BuiltIn {
     role: Some(Role::Reader),
     query: &[KEY, PRINCIPAL],
     answer: "Its `state`, `reason`, `input`, `steps` and `answer`",
-    reply: Reply::NamedObject(named!(schemas::Run, "CatgaSagaRun")),
+    reply: Reply::Named(named!(schemas::Run, "CatgaSagaRun")),
     ..list::OPERATION
 };
 

@@ -19,7 +19,7 @@ const LIST: BuiltIn = BuiltIn {
     summary: "Lists the schedules",
     role: Some(Role::Viewer),
     answer: "`items`, each with `name`, `cron`, `last` and `next`",
-    reply: Reply::NamedObject(named!(Schedules, "CatgaSchedules")),
+    reply: Reply::Named(named!(Schedules, "CatgaSchedules")),
     ..BuiltIn::FOR_OPERATORS
 };
 

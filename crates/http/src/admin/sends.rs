@@ -19,9 +19,6 @@ pub(super) const ROUTES: &[AdminRoute] = &[
     (DISCARD, |it| Box::pin(discard(it))),
 ];
 
-const DEAD_LETTERS: QueryParam =
-    QueryParam::flag("deadLetters", "Only the sends that are not retried any more");
-
 const BY_TIME: QueryParam = QueryParam::flag(
     "byTime",
     "Lists them in the order in which they are due, without the dead letters",
@@ -46,9 +43,9 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSends",
     summary: "Lists the sends that have not run",
     role: Some(Role::Viewer),
-    query: &[DEAD_LETTERS, BY_TIME, COMMAND, FROM, LIMIT],
+    query: &[BY_TIME, COMMAND, FROM, LIMIT],
     answer: "A page: `items`, and `next` unless it is the last",
-    reply: Reply::NamedObject(named!(Sends, "CatgaSends")),
+    reply: Reply::Named(named!(Sends, "CatgaSends")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -62,7 +59,7 @@ const SHOW: BuiltIn = BuiltIn {
     )],
     query: &[NAME],
     answer: "The send with its payload",
-    reply: Reply::NamedObject(named!(SendBody, "CatgaSend")),
+    reply: Reply::Named(named!(SendBody, "CatgaSend")),
     role: Some(Role::Reader),
     ..LIST
 };
@@ -199,7 +196,6 @@ impl From<SendStatus> for ViewerSend {
 }
 
 async fn list(request: &mut AdminRequest) -> Answer {
-    let only_dead = request.query.flag(DEAD_LETTERS.name);
     let is_by_time = request.query.flag(BY_TIME.name);
     let command = request.query.text(COMMAND.name);
     let (from, limit) = page(&mut request.query);
@@ -208,17 +204,12 @@ async fn list(request: &mut AdminRequest) -> Answer {
     if request.is_viewer() && !from.is_empty() {
         return Err(Fault::invalid("a viewer gets only the first page of sends").into());
     }
-    if is_by_time && only_dead {
-        return Err(Fault::invalid("dead letters are never due, so they have no time").into());
-    }
     if command.is_some() && !is_by_time {
         return Err(Fault::invalid("`command` needs `byTime`").into());
     }
 
     let page = if is_by_time {
         sends.by_time(command.as_deref(), &from, limit).await?
-    } else if only_dead {
-        sends.dead_letters(&from, limit).await?
     } else {
         sends.list(&from, limit).await?
     };

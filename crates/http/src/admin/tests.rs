@@ -18,7 +18,7 @@ fn the_file_of_schemas_agrees_with_the_types() {
     let unreserved = super::each(super::UNRESERVED).into_iter().map(|(operation, _)| operation);
     let mut all = vec![PROBLEM, SAGA_ACCEPTED];
     for operation in super::operations().into_iter().chain(unreserved) {
-        if let Reply::Named(named) | Reply::NamedObject(named) = operation.reply {
+        if let Reply::Named(named) = operation.reply {
             all.push(named);
         }
     }

@@ -1,7 +1,8 @@
 //! Watches the keys that requests without a principal share with the program, on a server with `Routes::principal`.
 //!
-//! They cannot get a scope of their own: a retry of what an earlier build has recorded would run again. A recorded
-//! principal proves that a call is the program's, so its answer is withheld. Any other call may be the request's own.
+//! They cannot get a scope of their own: journals have their answers without one, so a retry would run again. A
+//! recorded principal proves that a call is the program's, so its answer is withheld. Any other call may be the
+//! request's own.
 
 use std::collections::VecDeque;
 

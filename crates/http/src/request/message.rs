@@ -3,7 +3,6 @@
 pub(crate) mod draft;
 pub(crate) mod json_with_params;
 pub(crate) mod watch;
-mod watched;
 mod whole_numbers;
 
 use std::cell::{OnceCell, RefCell};
@@ -35,13 +34,13 @@ pub(crate) fn from_path<'p>(
     path: impl Iterator<Item = (&'p str, &'p str)>,
 ) -> bool {
     let mut values = path.map(|(name, text)| (name, ParamValue::one(fields, name, text)));
-    decode(draft, Source::Params(&mut values), &Watch::default()).is_ok()
+    decode(draft, Source::Params(&mut values), &Watch::new(fields)).is_ok()
 }
 
 /// True if the message would reject the parameter `name` as unknown. Only serde knows the aliases of a field.
 pub(crate) fn lacks(draft: &mut dyn Draft, fields: &Fields, name: &str, text: &str) -> bool {
     let found = RefCell::default();
-    let watch = Watch { unknown: Some(&found), place: None };
+    let watch = Watch { unknown: Some(&found), ..Watch::new(fields) };
     let mut alone = std::iter::once((name, ParamValue::one(fields, name, text)));
     let read = decode(draft, Source::Params(&mut alone), &watch);
     read.is_err_and(|error| error.to_string().starts_with(&format!("unknown field `{name}`")))
@@ -103,7 +102,7 @@ fn misspelt_param(draft: &mut dyn Draft, params: &Params<'_>) -> Option<Invalid>
     params.unknown().take(UNKNOWN_MAX).find_map(|(name, value)| {
         let field = params.fields.meant_by(name).filter(|it| params.get(it) != params.get(name))?;
         let mut twice = params.iter().chain([(name, value)]);
-        let read = decode(draft, Source::Params(&mut twice), &Watch::default());
+        let read = decode(draft, Source::Params(&mut twice), &Watch::new(params.fields));
         read.is_ok().then(|| Invalid::misspelt(name, field))
     })
 }
@@ -199,7 +198,7 @@ fn attempt(
 ) -> Result<(), Error> {
     // An unknown parameter of a query is no error, but is noted since it need not be UTF-8.
     let notes_unknown = params.is_query || !params.ignores_unknown_fields;
-    let watch = Watch { unknown: notes_unknown.then_some(found), place };
+    let watch = Watch { fields: params.fields, unknown: notes_unknown.then_some(found), place };
     // serde reads no unit struct from an object.
     let is_ignored = params.ignores_all_fields() && begins_an_object(body);
     if is_ignored {
@@ -272,7 +271,7 @@ fn report_unknown(draft: &mut dyn Draft, params: &Params<'_>, invalid: &mut Vec<
     }
     // Only serde knows the aliases of a field.
     let found = RefCell::default();
-    let watch = Watch { unknown: Some(&found), place: None };
+    let watch = Watch { unknown: Some(&found), ..Watch::new(params.fields) };
     drop(decode(draft, Source::Params(&mut params.unknown()), &watch));
     invalid.append(&mut found.into_inner());
 }

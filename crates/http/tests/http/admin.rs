@@ -233,23 +233,6 @@ async fn a_route_of_the_program_can_require_the_token() {
     assert!(metrics.contains(counted), "{metrics}");
 }
 
-#[tokio::test]
-async fn a_dead_letter_is_named_with_its_number_in_the_effect() {
-    let serving = serve(Limits::default(), |server| server.admin(token())).await;
-    let header = format!("authorization: Bearer {TOKEN}\r\n");
-    for (method, end) in [("DELETE", ""), ("POST", "/retry")] {
-        let call = async |event| {
-            let path = format!("/cluster/subscribers/mails/dead-letters/{event}{end}");
-            serving.ask(&format!("{method} {path}"), &header).await
-        };
-        let answer = call("1a2b-0-ff").await;
-        let why = "`1a2b-0-ff` is a whole effect: name one event of it";
-        assert!(answer.starts_with("HTTP/1.1 404 ") && answer.contains(why), "{answer}");
-        let answer = call("1a2b-0-ff.2").await;
-        assert!(answer.starts_with("HTTP/1.1 422 "), "it is of another journal: {answer}");
-    }
-}
-
 #[test]
 fn a_short_token_is_rejected_and_no_token_is_shown() {
     let short = AdminToken::new("  0123456789abcde \n").expect_err("15 bytes");

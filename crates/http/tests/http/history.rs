@@ -58,7 +58,8 @@ async fn serve_shop(routes: Routes) -> (Node, Serving) {
 
 #[tokio::test]
 async fn the_history_requires_the_token() {
-    let routes = ["/events", "/events/1-0-1", "/streams/order/1", "/streams/order/1/state"];
+    let routes =
+        ["/events", "/cluster/history/events/1-0-1", "/streams/order/1", "/streams/order/1/state"];
     let without = serve(Limits::default(), |server| server).await;
     let with = serve(Limits::default(), |server| server.admin(token())).await;
     for path in routes {
@@ -110,17 +111,17 @@ async fn events_are_read_in_pages_and_by_position() {
     let expected = json!({
         "position": position, "index": 0, "stream": format!("order/{}", orders[0]), "version": 1,
         "name": "order.created", "schema": 1, "at": event["at"], "tags": [],
-        "data": {"order_id": orders[0].simple().to_string(), "customer_id": "ann"},
+        "data": {"order_id": orders[0].to_string(), "customer_id": "ann"},
         "messageId": event["messageId"], "correlation": "ann",
     });
     assert_eq!(event, &expected);
-    let effect = read_ok(&serving, &format!("/events/{position}")).await;
+    let effect = read_ok(&serving, &format!("/cluster/history/events/{position}")).await;
     assert_eq!(effect, json!({"position": position, "events": [expected]}));
-    let other = format!("/events/{position}.1");
+    let other = format!("/cluster/history/events/{position}.1");
     assert_eq!(read_ok(&serving, &other).await["events"], json!([]));
     let mut later = node.position();
     later.offset.0 += 1;
-    let why = rejected(&serving, &format!("/events/{later}"), 404).await;
+    let why = rejected(&serving, &format!("/cluster/history/events/{later}"), 404).await;
     assert!(why.contains(&format!("has applied up to {}", node.position())), "{why}");
 }
 
@@ -173,7 +174,11 @@ async fn an_aggregate_is_shown_as_it_was() {
         ("/events?limit=5&limit=6".to_owned(), 400, "limit: is given twice"),
         ("/events?since=monday".to_owned(), 400, "since: `monday` is not a time"),
         ("/events?after=17".to_owned(), 400, "after: `17` is not a place in the history"),
-        ("/events/17".to_owned(), 400, "position: `17` is not a place in the history"),
+        (
+            "/cluster/history/events/17".to_owned(),
+            400,
+            "position: `17` is not a place in the history",
+        ),
     ] {
         let why = rejected(&serving, &path, status).await;
         assert!(why.contains(reason), "{path}: {why}");
@@ -262,7 +267,9 @@ async fn a_route_of_the_program_hides_that_of_the_history() {
     let document = read_ok(&serving, "/openapi.json").await;
     check_references(&document, &document);
     let paths = document["paths"].as_object().expect("paths");
-    assert!(paths["/events"]["get"].is_null() && !paths.contains_key("/events/{position}"));
+    assert!(
+        paths["/events"]["get"].is_null() && paths["/cluster/history/events"]["get"].is_object()
+    );
 }
 
 #[tokio::test]

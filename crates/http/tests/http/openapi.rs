@@ -136,10 +136,10 @@ async fn each_rejection_is_listed_under_its_status() {
 #[tokio::test]
 async fn only_a_recorded_command_promises_safe_retries() {
     let (plain, recorded) = (document().await, document_of(shop::start().await).await);
-    let key = parameter(&plain["paths"]["/names"]["post"], "Idempotency-Key");
-    assert!(key["deprecated"] == true && !key.to_string().contains("safe"), "{key}");
+    let parameters = plain["paths"]["/names"]["post"]["parameters"].as_array().expect("parameters");
+    assert!(parameters.iter().all(|parameter| parameter["name"] != "Idempotency-Key"));
     let key = parameter(&recorded["paths"]["/orders"]["post"], "Idempotency-Key");
-    assert!(key["deprecated"].is_null() && key.to_string().contains("safe"), "{key}");
+    assert!(key.to_string().contains("safe"), "{key}");
 }
 
 #[tokio::test]

@@ -21,7 +21,6 @@ use catga_journal::{EffectSearch, Filter, Search};
 use catga_runtime::{FoundSaga, Node, SagaFilter, SagaScope, SearchText, Trails, payload_json};
 use serde::Serialize;
 
-use super::cause_tree::NamedSaga;
 use super::find_cursor::FindCursor;
 use super::streams::{PAGE, StreamHead, recent_streams};
 use crate::ScanBudget;
@@ -52,10 +51,8 @@ pub struct FoundIds {
     pub streams: Vec<StreamHead>,
     /// The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
     /// ones. Later pages may repeat them.
-    pub sagas: Vec<NamedSaga>,
-    /// The same sagas, with their states and what has matched.
     #[cfg_attr(feature = "schemas", schema(schema_with = saga_items))]
-    pub saga_items: Vec<FoundSaga>,
+    pub sagas: Vec<FoundSaga>,
     /// The sends that have not run, with this id in their names or values.
     pub sends: Vec<String>,
     /// Of each other stream, the last event with this caller, trace id or value.
@@ -84,19 +81,6 @@ fn saga_items() -> utoipa::openapi::Array {
     utoipa::openapi::Array::new(utoipa::openapi::Ref::from_schema_name("CatgaSagaItem"))
 }
 
-/// The first page of [`find_id_from`], which takes all its time even if a saga has the key `id`.
-///
-/// # Errors
-/// When the journal cannot be read.
-pub async fn find_id(
-    node: &Node,
-    id: &str,
-    categories: Vec<String>,
-    budget: &ScanBudget,
-) -> Result<FoundIds, Fault> {
-    find_id_from(node, id, AFTER_KEY, categories, budget).await
-}
-
 /// Searches the sends and the history for `id`. `from` is empty, or the `next` of the former page.
 ///
 /// The first page also tries the shortcuts: `id` as a key, and open sagas. `categories` are tried besides those that
@@ -104,7 +88,7 @@ pub async fn find_id(
 ///
 /// # Errors
 /// When the journal cannot be read, or `from` is of another list.
-pub fn find_id_from<'a>(
+pub fn find_id<'a>(
     node: &'a Node,
     id: &'a str,
     from: &'a str,
@@ -293,16 +277,12 @@ impl FoundIds {
     }
 
     fn add_sagas(&mut self, mut sagas: Vec<FoundSaga>) {
-        for FoundSaga { summary: known, .. } in &self.saga_items {
+        for FoundSaga { summary: known, .. } in &self.sagas {
             let name = (&known.command, &known.key, &known.principal);
             sagas
                 .retain(|it| (&it.summary.command, &it.summary.key, &it.summary.principal) != name);
         }
-        for FoundSaga { summary: it, .. } in &sagas {
-            let (command, key) = (it.command.clone(), it.key.clone());
-            self.sagas.push(NamedSaga { command, key, principal: it.principal.clone() });
-        }
-        self.saga_items.extend(sagas);
+        self.sagas.extend(sagas);
     }
 
     /// Moves `next` past the sends that it has read.

@@ -1,7 +1,6 @@
 //! Where the next page of a search for an id begins.
 //!
-//! The text is `SAGAS_EVENTS`, followed by `/` and the name of a send until all sends are read. An earlier release has
-//! one offset for both.
+//! The text is `SAGAS_EVENTS`, followed by `/` and the name of a send until all sends are read.
 
 use catga_core::{Fault, Offset};
 
@@ -26,7 +25,7 @@ impl FindCursor {
             Some((offsets, send)) => (offsets, Some(send.to_owned())),
             None => (text, None),
         };
-        let (sagas, events) = offsets.split_once('_').unwrap_or((offsets, offsets));
+        let (sagas, events) = offsets.split_once('_').unwrap_or_default();
         match (sagas.parse(), events.parse()) {
             (Ok(sagas), Ok(events)) => {
                 Ok(Self { sagas: Offset(sagas), events: Offset(events), send })

@@ -119,8 +119,7 @@ pub struct Jobs {
     pub waiting_sends: u64,
     /// The sends that are dead letters.
     pub dead_sends: u64,
-    /// The commands with sends that are due, the oldest first. A node with an older build reports none.
-    #[serde(default)]
+    /// The commands with sends that are due, the oldest first.
     pub backlogs: Vec<SendBacklog>,
 }
 

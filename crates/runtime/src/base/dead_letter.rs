@@ -72,8 +72,8 @@ pub(crate) enum DeadLetterRequest {
 pub(crate) enum ExpectedDeadLetter {
     /// The dead letter is not being retried, and has not changed since the operator looked at it.
     Idle {
-        /// The number of attempts that the operator has seen. If `None`, the dead letter only has to be idle.
-        attempts: Option<u32>,
+        /// The number of attempts that the operator has seen.
+        attempts: u32,
     },
     /// No retry of the dead letter is unfinished. The attempts of an outage do not count: a program that discards each
     /// failed mail would otherwise be refused for as long as the mail server is down.
@@ -88,7 +88,7 @@ impl ExpectedDeadLetter {
         request: DeadLetterRequest,
     ) -> Result<(), Fault> {
         let attempts = match self {
-            Self::Idle { attempts } => attempts,
+            Self::Idle { attempts } => Some(attempts),
             Self::WithoutRetry if request == DeadLetterRequest::Retry => None,
             Self::WithoutRetry if letter.is_some_and(DeadLetter::has_attempts_left) => {
                 // A retryable fault, so that a subscriber which asks for the discard asks again.

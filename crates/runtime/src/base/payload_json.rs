@@ -5,6 +5,10 @@
 
 use rmpv::Value as MsgPack;
 use serde_json::{Map, Number, Value};
+use uuid::{Uuid, Variant};
+
+/// Converts a binary value of MessagePack.
+type ShowBinary = fn(&[u8]) -> Value;
 
 /// Decodes a MessagePack or JSON payload for display, without knowing its type.
 ///
@@ -22,6 +26,10 @@ use serde_json::{Map, Number, Value};
 /// assert_eq!(payload_json(br#"{"cents": 7}"#), json!({"cents": 7}));
 /// ```
 pub fn payload_json(payload: &[u8]) -> Value {
+    decode(payload, hex)
+}
+
+fn decode(payload: &[u8], show_binary: ShowBinary) -> Value {
     if payload.is_empty() {
         return Value::Null;
     }
@@ -37,18 +45,28 @@ pub fn payload_json(payload: &[u8]) -> Value {
 
     let mut rest = payload;
     match rmpv::decode::read_value(&mut rest) {
-        Ok(value) if rest.is_empty() => from_msgpack(&value),
+        Ok(value) if rest.is_empty() => from_msgpack(&value, show_binary),
         _ => hex(payload),
     }
 }
 
-/// As [`payload_json`], but the name of the `format` decides how a payload of a single digit is read.
+/// As [`payload_json`], for the operators' routes: a UUID has its hyphens, and the name of the `format` decides how a
+/// payload of a single digit is read.
 ///
 /// The ASCII character `7` is the number 55 in MessagePack, and the number 7 in JSON. If the format is not known, the
 /// result is a text that gives both numbers.
 #[doc(hidden)]
 pub fn payload_json_in(format: Option<&str>, payload: &[u8]) -> Value {
-    let &[byte @ b'0'..=b'9'] = payload else { return payload_json(payload) };
+    decode_in(format, payload, uuid_or_hex)
+}
+
+/// As [`payload_json_in`], for searches. A UUID is 32 digits, since the stored summaries of the history have that word.
+pub(crate) fn searched_json(format: Option<&str>, payload: &[u8]) -> Value {
+    decode_in(format, payload, hex)
+}
+
+fn decode_in(format: Option<&str>, payload: &[u8], show_binary: ShowBinary) -> Value {
+    let &[byte @ b'0'..=b'9'] = payload else { return decode(payload, show_binary) };
     match format {
         Some("msgpack") => byte.into(),
         Some("json") => (byte - b'0').into(),
@@ -89,7 +107,8 @@ fn is_wide_integer(text: &str) -> bool {
     is_integer && text.parse::<u64>().is_err() && text.parse::<i64>().is_err()
 }
 
-fn from_msgpack(value: &MsgPack) -> Value {
+fn from_msgpack(value: &MsgPack, show_binary: ShowBinary) -> Value {
+    let from_part = |part| from_msgpack(part, show_binary);
     match value {
         MsgPack::Nil => Value::Null,
         MsgPack::Boolean(value) => Value::Bool(*value),
@@ -102,22 +121,32 @@ fn from_msgpack(value: &MsgPack) -> Value {
         MsgPack::F32(value) => from_float(value.to_string().parse().unwrap_or(f64::from(*value))),
         MsgPack::F64(value) => from_float(*value),
         MsgPack::String(value) => String::from_utf8_lossy(value.as_bytes()).into(),
-        MsgPack::Binary(bytes) => hex(bytes),
-        MsgPack::Array(values) => values.iter().map(from_msgpack).collect(),
+        MsgPack::Binary(bytes) => show_binary(bytes),
+        MsgPack::Array(values) => values.iter().map(from_part).collect(),
         MsgPack::Map(pairs) => {
             let mut fields = Map::new();
             for (key, value) in pairs {
                 // MessagePack allows any value as a key, and JSON only strings.
-                let key = match from_msgpack(key) {
+                let key = match from_part(key) {
                     Value::String(key) => key,
                     other => other.to_string(),
                 };
-                fields.insert(key, from_msgpack(value));
+                fields.insert(key, from_part(value));
             }
             Value::Object(fields)
         }
         MsgPack::Ext(kind, bytes) => serde_json::json!({ "ext": kind, "bytes": hex(bytes) }),
     }
+}
+
+/// MessagePack stores a UUID as 16 bytes, and a `u128` too. Only the bits of the variant and the version tell them apart.
+fn uuid_or_hex(bytes: &[u8]) -> Value {
+    let is_uuid =
+        |id: &Uuid| id.get_variant() == Variant::RFC4122 && (1..=8).contains(&id.get_version_num());
+    Uuid::from_slice(bytes)
+        .ok()
+        .filter(is_uuid)
+        .map_or_else(|| hex(bytes), |id| id.to_string().into())
 }
 
 /// Infinities and NaN become strings, since JSON numbers cannot represent them.
@@ -133,9 +162,17 @@ fn hex(bytes: &[u8]) -> Value {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn operators_see_the_hyphens_of_a_uuid_but_not_of_a_large_number() {
+        let id = Uuid::from_u128(0x550e_8400_e29b_41d4_a716_4466_5544_0000);
+        let packed = rmp_serde::to_vec(&(id, 7_u128)).expect("packed");
+        let number = format!("{:032x}", 7);
+        assert_eq!(payload_json_in(None, &packed), json!([id.to_string(), number]));
+        assert_eq!(searched_json(None, &packed), json!([id.simple().to_string(), number]));
+    }
 
     #[test]
     fn payloads_are_decoded_without_their_types() {

@@ -111,6 +111,22 @@ impl<'a> Letters<'a> {
         self.find(LetterId::parse(id)?).await
     }
 
+    /// True if one of the last 1,000 retries and discards of its subscriber or table has discarded the event `id`. An
+    /// event that is no dead letter after its retry was delivered, unless this is true. It is false for a send.
+    ///
+    /// # Errors
+    /// As for [`get`](Self::get), and `invalid-message` if the subscriber does not exist.
+    pub async fn was_discarded(self, id: &str) -> Result<bool, Fault> {
+        let (queue, event) = match LetterId::parse(id)? {
+            LetterId::Subscriber(event) => {
+                (EventQueue::of_subscriber(self.node, event.source), event)
+            }
+            LetterId::Table(event) => (EventQueue::of_table(self.node, event.source)?, event),
+            LetterId::Send(_) => return Ok(false),
+        };
+        queue.was_discarded(event.position, event.index).await
+    }
+
     /// Gives the dead letter `id` a new set of attempts. After a success, the events that wait behind it follow.
     ///
     /// When this returns, the request is durable. The attempts are made later.
@@ -236,7 +252,7 @@ impl<'a> Letters<'a> {
             Condition::NoRetry => Some(ExpectedDeadLetter::WithoutRetry),
             Condition::Version(version) => {
                 let attempts = u32::try_from(version).unwrap_or(u32::MAX);
-                Some(ExpectedDeadLetter::Idle { attempts: Some(attempts) })
+                Some(ExpectedDeadLetter::Idle { attempts })
             }
             Condition::Forced => None,
         };

@@ -1,14 +1,13 @@
 //! The methods of [`Node`] by which operators manage subscribers: they show the status, resume a paused subscriber,
 //! and remove or hand over a subscriber that the program no longer has. The work itself is done by [`SubscriberAdmin`].
 //!
-//! The methods for the dead letters of one subscriber or table are older than [`Node::letters`]. Both use an
-//! [`EventQueue`].
+//! The methods for the dead letters of one subscriber or table use an [`EventQueue`], as [`Node::letters`] does.
 
 use catga_core::{Fault, FaultCode, Position};
 
 use super::Node;
 use super::letters::queue::EventQueue;
-use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
+use crate::base::dead_letter::DeadLetterRequest;
 use crate::calls::origin;
 use crate::subscribers::SubscriberAdmin;
 use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
@@ -92,7 +91,7 @@ impl Node {
 
     /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
     /// are then delivered. A [retry](DeadLetter::is_retried) that has begun may still deliver it; see
-    /// [`discard_idle_dead_letter`](Self::discard_idle_dead_letter).
+    /// [`Letters::discard_version`](crate::Letters::discard_version).
     ///
     /// When this returns, the request is durable, as with a [retry](Self::retry_dead_letter).
     ///
@@ -110,54 +109,6 @@ impl Node {
         EventQueue::named(self, subscriber)
             .record(position, index, DeadLetterRequest::Discard, None)
             .await
-    }
-
-    /// As [`retry_dead_letter`](Self::retry_dead_letter), but only if the dead letter still has this number of
-    /// [`attempts`](DeadLetter::attempts), and no other request for it is unfinished. So a repeated call retries once.
-    ///
-    /// # Errors
-    /// Also `WrongState` if one of these conditions does not hold.
-    pub async fn retry_idle_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-        attempts: u32,
-    ) -> Result<(), Fault> {
-        let expected = Some(ExpectedDeadLetter::Idle { attempts: Some(attempts) });
-        EventQueue::named(self, subscriber)
-            .record(position, index, DeadLetterRequest::Retry, expected)
-            .await
-    }
-
-    /// As [`discard_dead_letter`](Self::discard_dead_letter), but only if the dead letter is not being
-    /// [retried](DeadLetter::is_retried), and still has the number of `attempts`, if one is given.
-    ///
-    /// # Errors
-    /// Also `WrongState` if one of these conditions does not hold.
-    pub async fn discard_idle_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-        attempts: Option<u32>,
-    ) -> Result<(), Fault> {
-        let expected = Some(ExpectedDeadLetter::Idle { attempts });
-        EventQueue::named(self, subscriber)
-            .record(position, index, DeadLetterRequest::Discard, expected)
-            .await
-    }
-
-    /// Lists the dead letters of `subscriber` that were discarded by one of its last 1,000 retry or discard requests.
-    /// Each is given by its position and its index. A table discards whole effects, so its entries have no index.
-    ///
-    /// # Errors
-    /// When no leader confirms the head of the journal.
-    pub async fn discarded_dead_letters(
-        &self,
-        subscriber: &str,
-    ) -> Result<Vec<(Position, Option<u32>)>, Fault> {
-        EventQueue::named(self, subscriber).discarded().await
     }
 
     /// Lists the subscribers and bridges that still have a cursor, although neither this node nor any running balanced

@@ -85,7 +85,7 @@
                       <Action
                         label={t('deliveries.forget')}
                         title={t('deliveries.forget.title', { application })}
-                        args={['exports', 'forget']}
+                        args={['exports', 'remove']}
                         operands={[application]}
                       >
                         {t('deliveries.forget.effect')}

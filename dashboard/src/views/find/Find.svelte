@@ -57,13 +57,13 @@
     void found.refresh();
   }
 
-  function matches({ streams, sagaItems, sends, events, position, correlated }: Found) {
+  function matches({ streams, sagas, sends, events, position, correlated }: Found) {
     const match = (
       icon: IconName,
       name: string,
       about: string,
       link: string,
-      saga?: Found['sagaItems'][number],
+      saga?: Found['sagas'][number],
     ) => ({
       icon,
       name,
@@ -72,7 +72,7 @@
       saga,
     });
     return [
-      ...sagaItems.map((saga) =>
+      ...sagas.map((saga) =>
         match(
           'saga',
           saga.command,

@@ -50,5 +50,5 @@
       {/snippet}
     </Loaded>
   </Card>
-  <CommandLine args={['history', 'streams', ...(category ? [`--category=${category}`] : [])]} />
+  <CommandLine args={['history', 'list', ...(category ? [`--category=${category}`] : [])]} />
 </Page>

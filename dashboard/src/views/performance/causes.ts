@@ -18,7 +18,6 @@ export interface Cause {
 export function causesOf(failures: readonly Failure[]): Cause[] {
   const causes = new Map<string, Cause>();
   for (const failure of [...failures].sort((one, other) => other.atMs - one.atMs)) {
-    // A node with an older build lists one failure, without a cause or a count.
     const key = JSON.stringify([failure.fault, failure.cause ?? failure.error]);
     const cause = causes.get(key) ?? { key, count: 0, nodes: [], last: failure };
     causes.set(key, cause);

@@ -32,13 +32,7 @@
   const found = load(() =>
     scan.read(
       (from = route.query.from) =>
-        get<Schemas['CatgaSagaPage']>('/cluster/sagas', {
-          ...filter,
-          // A list by state alone has no time limit, since earlier clients expect full pages.
-          since: filter.since || '1970-01-01',
-          from,
-          limit: 50,
-        }),
+        get<Schemas['CatgaSagaPage']>('/cluster/sagas', { ...filter, from, limit: 50 }),
       (page) => !page.items.length,
     ),
   );

@@ -150,6 +150,8 @@ async fn errors_of_backups_and_restores_say_what_to_do() {
     assert!(why.contains("--name") && why.contains("the name of a node"), "{why}");
     let why = restore(&backups, &["--before", "1"]).expect_err("a number is no time");
     assert!(why.contains("not a date and a time"), "{why}");
+    let why = restore(&backups, &["--before", "1m ago", "--which", "1"]).expect_err("two choices");
+    assert!(why.contains("cannot be used with"), "{why}");
     let why = restore(&backups, &["--which", "newest"]).expect_err("an invalid number");
     assert!(why.contains("latest"), "{why}");
 

@@ -103,7 +103,7 @@ fn the_openapi_document_and_the_status_are_complete() {
     let port = program.port;
     let service = ["CancelOrder", "ClusterStatus", "CreateOrder", "GetCustomerOrders", "GetOrder"];
     let for_operators =
-        ["ErasePerson", "HistoryOfStream", "ListDeadLetters", "MakeBackup", "RemoveMember"];
+        ["ErasePerson", "HistoryOfStream", "ListLetters", "MakeBackup", "RemoveMember"];
     let described = operations(port);
     for operation in [&service[..], &for_operators].concat() {
         assert!(described.iter().any(|name| name == operation), "{operation}: {described:?}");

@@ -6,7 +6,6 @@ use std::path::Path;
 
 use catga::config::{AnySetting, Origin, Settings};
 use catga::{Routes, VariableError};
-use catga_cli::Command;
 
 use super::calls::ShardCalls;
 use super::runner::LocalShards;
@@ -32,7 +31,7 @@ pub(super) async fn run(
     let shards = (sharding.shards)(count.unwrap_or(1));
     application.shards = Some(shards.clone());
     match (own, options.command()) {
-        (None, Some(command)) if needs_shard(command) => {
+        (None, Some(command)) if command.needs_shard() => {
             return Err(format!("this command is for one journal: {NEEDS_SHARD}").into());
         }
         (None, Some(_)) => return application.perform(options.task(&application)?).await,
@@ -95,14 +94,6 @@ pub(super) async fn run(
         task => return application.perform(task).await,
     };
     local.run(&application, &settings, own, generated).await
-}
-
-/// True if the result depends on the names of the shard.
-fn needs_shard(command: &Command) -> bool {
-    use Command::{Backups, Certificates, Enroll, Restore};
-    command.needs_services()
-        || matches!(command, Certificates { .. } | Enroll { .. })
-        || matches!(command, Restore { to: Some(_), .. } | Backups { dir: None, .. })
 }
 
 fn choose(names: &[String], count: Option<usize>, number: usize) -> Result<Shard, String> {

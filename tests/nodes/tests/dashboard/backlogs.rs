@@ -198,7 +198,7 @@ fn sends_are_listed_by_their_time_on_any_clock_and_by_their_command() {
         let second =
             admin.json(&format!("/cluster/sends?byTime=true&command=note&from={next}")).await;
         assert_eq!(second["items"][0]["name"], "b-timer");
-        for query in ["byTime=true&from=b-timer", "byTime=true&deadLetters=true", "command=note"] {
+        for query in ["byTime=true&from=b-timer", "command=note"] {
             let reply = admin.get(&format!("/cluster/sends?{query}")).await;
             assert_eq!(reply.json["code"], "invalid-message", "{query}");
         }

@@ -141,17 +141,18 @@ fn a_skip_that_arrives_twice_or_at_another_node_skips_no_other_event() {
 fn a_discard_that_arrives_twice_takes_one_dead_letter() {
     run(1, async |host| {
         let site = with_two_failing_events(&host).await;
-        let path = "/cluster/subscribers/mail/dead-letters";
-        let before = site[0].json(path).await;
-        let event = before["deadLetters"][0]["event"].as_str().expect("a dead letter");
+        let list = "/cluster/letters?source=mail";
+        let before = site[0].json(list).await;
+        let id = before["items"][0]["id"].as_str().expect("a dead letter");
+        let path = format!("/cluster/letters/{id}");
         for _ in 0..2 {
-            site[0].delete(&format!("{path}/{event}")).await;
+            site[0].delete(&path).await;
         }
         host.sleep(Duration::from_secs(1)).await;
-        assert_eq!(site[0].delete(&format!("{path}/{event}")).await.status, 404);
-        let after = site[0].json(path).await;
-        assert_eq!(after["deadLetters"].as_array().map(Vec::len), Some(1));
-        assert_eq!(after["deadLetters"][0]["event"], before["deadLetters"][1]["event"]);
+        assert_eq!(site[0].delete(&path).await.status, 404);
+        let after = site[0].json(list).await;
+        assert_eq!(after["items"].as_array().map(Vec::len), Some(1));
+        assert_eq!(after["items"][0]["id"], before["items"][1]["id"]);
     });
 }
 
@@ -203,7 +204,7 @@ fn the_version_of_a_dead_send_changes_neither_its_successor_nor_its_retry() {
         let site = Site::one(&host, builder, Routes::new("Reminders")).await;
         let dead = async || {
             host.sleep(Duration::from_secs(1)).await;
-            let page = site[0].json("/cluster/sends?deadLetters=true").await;
+            let page = site[0].json("/cluster/letters?kind=send").await;
             page["items"][0]["version"].as_u64().expect("a dead letter")
         };
         let retry = async |version: u64| {

@@ -106,7 +106,7 @@ fn a_key_reads_only_its_own_sagas_also_after_their_command_is_removed() {
             assert_eq!(find(&site, &ended_with_key("k"), "", 1000).await.items.len(), 301);
 
             let found = site[0].json("/cluster/history/find?id=K3").await;
-            let matched = |place: usize| found["sagaItems"][place]["matched"].as_str();
+            let matched = |place: usize| found["sagas"][place]["matched"].as_str();
             assert_eq!([0, 1, 2].map(matched), [Some("key: k3"), Some("key: k3"), None]);
         }
     });
@@ -148,7 +148,7 @@ fn a_value_reads_only_the_blocks_with_its_words() {
             assert!(page.examined < 200, "{text}: {}", page.examined);
         }
         let found = site[0].json("/cluster/history/find?id=2").await;
-        assert_eq!(found["sagaItems"][0]["matched"], "order: 2");
+        assert_eq!(found["sagas"][0]["matched"], "order: 2");
         assert!(found["examined"].as_u64() < Some(200), "{found}");
     });
 }

@@ -228,7 +228,6 @@ fn each_operator_route_refuses_the_roles_below_its_own() {
             "POST /cluster/letters/{id}/retry",
             "DELETE /cluster/pauses/{kind}/{name}",
             "DELETE /cluster/sends/{name}",
-            "DELETE /cluster/subscribers/{subscriber}/dead-letters/{event}",
             "POST /cluster/pauses/{kind}/{name}",
             "POST /cluster/profile",
             "POST /cluster/run/{kind}/{name}",
@@ -237,7 +236,6 @@ fn each_operator_route_refuses_the_roles_below_its_own() {
             "POST /cluster/sagas/{command}/{key}/retry",
             "POST /cluster/sagas/{command}/{key}/skip",
             "POST /cluster/sends/{name}/retry",
-            "POST /cluster/subscribers/{subscriber}/dead-letters/{event}/retry",
             "POST /cluster/subscribers/{subscriber}/resume",
             "POST /cluster/subscribers/{subscriber}/skip",
         ];
@@ -338,7 +336,6 @@ fn no_response_to_a_viewer_contains_data() {
             "/cluster/leases",
             "/cluster/letters",
             "/cluster/letters/causes",
-            "/cluster/subscribers/mail/dead-letters",
             "/cluster/subscribers",
             "/cluster/slow",
             "/cluster/hot-streams",

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::Site;
 
-const LETTERS: &str = "/cluster/subscribers/mail/dead-letters";
+const LETTERS: &str = "/cluster/letters";
 const ATTEMPT: Duration = Duration::from_secs(5);
 
 #[derive(Command, Serialize, Deserialize)]
@@ -97,11 +97,11 @@ async fn start(host: &Arc<VirtualHost>, failures: u32) -> (Site, usize, Arc<Part
 
 async fn letters(site: &Site, host: &VirtualHost) -> Vec<Value> {
     host.sleep(Duration::from_secs(1)).await;
-    site[0].json(LETTERS).await["deadLetters"].as_array().expect("a list").clone()
+    site[0].json(LETTERS).await["items"].as_array().expect("a list").clone()
 }
 
 fn path_of(letter: &Value) -> String {
-    format!("{LETTERS}/{}", letter["event"].as_str().expect("an event"))
+    format!("{LETTERS}/{}", letter["id"].as_str().expect("an id"))
 }
 
 #[test]
@@ -210,20 +210,33 @@ fn a_dead_letter_that_is_being_retried_is_discarded_only_by_force() {
         let (site, follower, partner) = start(&host, 1).await;
         order(&site.nodes[0], "ann").await;
         let (path, client) = (path_of(&letters(&site, &host).await[0]), &site[follower]);
-        let retry = format!("{path}/retry?attempts=1");
+        let retry = format!("{path}/retry?version=1");
         let twice = join_all([0, 1].map(|node| site[node].post(&retry))).await;
         assert_eq!(twice[0].status + twice[1].status, 202 + 409, "{twice:?}");
         for _ in 0..2 {
             let refused = client.delete(&path).await;
             assert!(refused.status == 409 && refused.text.contains("--force"), "{refused:?}");
-            assert_eq!(letters(&site, &host).await[0]["running"], true);
+            let letter = &letters(&site, &host).await[0];
+            assert_eq!([&letter["running"], &letter["retrying"]], [true, true]);
         }
-        assert_eq!(client.delete(&format!("{path}?force=true&attempts=1")).await.status, 400);
+        assert_eq!(client.delete(&format!("{path}?force=true&version=1")).await.status, 400);
         assert_eq!(client.delete(&format!("{path}?force=true")).await.status, 202);
         host.sleep(2 * ATTEMPT).await;
         assert_eq!(partner.begun.load(Relaxed), 2);
-        let list = client.json(&format!("{LETTERS}?discarded=true")).await;
-        assert_eq!(list, json!({ "deadLetters": [], "discarded": [path.rsplit('/').next()] }));
+        assert_eq!(client.json(LETTERS).await["items"], json!([]));
+        assert_eq!(client.get(&path).await.status, 410);
+    });
+}
+
+#[test]
+fn a_delivered_dead_letter_is_not_shown_as_discarded() {
+    run(1, async |host| {
+        let (site, follower, _) = start(&host, 1).await;
+        order(&site.nodes[0], "ann").await;
+        let path = path_of(&letters(&site, &host).await[0]);
+        assert_eq!(site[follower].post(&format!("{path}/retry")).await.status, 202);
+        host.sleep(2 * ATTEMPT).await;
+        assert_eq!(site[follower].get(&path).await.status, 404);
     });
 }
 
@@ -236,14 +249,14 @@ fn a_repair_of_a_dead_letter_holds_only_for_the_attempts_that_it_names() {
         }
         let paths: Vec<_> = letters(&site, &host).await.iter().map(path_of).collect();
         let (retries, client) =
-            (paths.iter().map(|it| format!("{it}/retry?attempts=1")), &site[follower]);
+            (paths.iter().map(|it| format!("{it}/retry?version=1")), &site[follower]);
         let replies = join_all(retries.map(async |path| client.post(&path).await.status)).await;
         assert_eq!(replies, [202; 8]);
         assert!(letters(&site, &host).await.iter().all(|it| it["attempts"] == 2));
         let path = &paths[0];
-        assert_eq!(client.post(&format!("{path}/retry?attempts=1")).await.status, 409);
+        assert_eq!(client.post(&format!("{path}/retry?version=1")).await.status, 409);
         for (attempts, status) in [("1", 409), ("x", 400), ("2", 202), ("2", 409)] {
-            assert_eq!(client.delete(&format!("{path}?attempts={attempts}")).await.status, status);
+            assert_eq!(client.delete(&format!("{path}?version={attempts}")).await.status, status);
         }
         assert_eq!(letters(&site, &host).await.len(), 7);
     });

@@ -152,13 +152,14 @@ fn a_value_or_a_caller_finds_troubled_then_open_then_the_newest_sagas() {
         assert_eq!(of_caller["events"].as_array().map(Vec::len), Some(4));
         assert_eq!(of_caller["events"][0]["matched"], "caller: ann@shop.test");
         for (id, matched) in [("1014", "order: 1014"), ("2", "order: 2")] {
-            assert_eq!(find(&site[0], id).await["sagaItems"][0]["matched"], matched);
+            assert_eq!(find(&site[0], id).await["sagas"][0]["matched"], matched);
         }
 
         let saga = site[0].json("/cluster/sagas/place/O-77?principal=ann@shop.test").await;
         let shown = text(&saga["steps"][0]["input"]["payment"]);
         let id = Uuid::try_parse(shown).expect("a UUID").to_string();
-        for pasted in [shown, &id, &id.to_uppercase()] {
+        assert_eq!(shown, id);
+        for pasted in [shown, &id.to_uppercase(), &id.replace('-', "")] {
             let found = find(&site[0], pasted).await;
             assert_eq!(found["streams"][0]["stream"], format!("payment/{id}"));
             assert_eq!(keys(&found["sagas"]), "O-77");
@@ -269,7 +270,7 @@ fn the_first_page_has_an_old_saga_by_its_key_or_by_its_stream() {
         assert!(by_stream["next"].is_string() && keys(&by_stream["sagas"]).ends_with(" 450"));
 
         let mut page = find(&site[0], "450").await;
-        assert_eq!(page["sagaItems"][0]["matched"], "key: 450");
+        assert_eq!(page["sagas"][0]["matched"], "key: 450");
         // The key does not end the search. The later pages have all sagas with this value.
         let mut later = Vec::new();
         while let Some(from) = page["next"].as_str().map(encoded) {
@@ -293,9 +294,10 @@ fn a_saga_with_the_key_does_not_hide_an_open_saga_with_the_value() {
                 .expect("placed");
         }
         let node = site.nodes[0].clone();
-        let scan = move |budget| async move { find_id(&node, "450", Vec::new(), &budget).await };
+        let scan =
+            move |budget| async move { find_id(&node, "450", "start", Vec::new(), &budget).await };
         let found = Scans::new(host.clone()).run(scan).await.expect("it runs").expect("it is read");
-        assert_eq!([&*found.sagas[0].key, &*found.sagas[1].key], ["450", "sleep"]);
+        assert_eq!([&*found.sagas[0].summary.key, &*found.sagas[1].summary.key], ["450", "sleep"]);
     });
 }
 

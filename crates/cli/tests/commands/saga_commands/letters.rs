@@ -3,24 +3,27 @@
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use catga::Limits;
+use catga::axum::http::StatusCode;
+use catga::axum::routing::{get, post};
+use catga::axum::{self, Router};
 use catga::prelude::*;
 use serde_json::json;
 
-use crate::TOKEN;
 use crate::saga_commands::shop::{Bill, Served, Shop};
 use crate::visits::Counted;
+use crate::{TOKEN, catga};
 
 struct Statements(Arc<AtomicBool>);
 
 #[service]
 impl Statements {
-    /// Its name is also that of a command.
-    #[subscriber(name = "retry", each = "cluster", from = "now")]
+    #[subscriber(name = "fetch", each = "cluster", from = "now")]
     async fn fetch(&self, _event: &Counted) -> Result<(), String> {
         if self.0.load(Relaxed) { Ok(()) } else { Err("the bank is down".to_owned()) }
     }
@@ -51,18 +54,18 @@ async fn letters_of_all_kinds_are_counted_listed_and_retried() -> Result<(), Box
         |index: usize| json!(["kind", "source", "count"].map(|name| &groups["items"][index][name]));
     assert_eq!(
         [group(0), group(1)],
-        [json!(["send", "bank.pay", 3]), json!(["subscriber", "retry", 1])]
+        [json!(["send", "bank.pay", 3]), json!(["subscriber", "fetch", 1])]
     );
     node.prints("letters", "the bank is down");
     node.prints("letters list --limit 2", "--from 'send:bill/2'");
     node.lists("letters list --from send:bill/2", 2).await;
-    node.lists("letters list --source retry", 1).await;
+    node.lists("letters list --source fetch", 1).await;
     node.lists("letters list --kind send --cause BANK", 3).await;
 
     node.fails("letters retry", "or give --all");
-    node.fails("letters retry retry", "is not the id of a dead letter");
+    node.fails("letters retry fetch", "is not the id of a dead letter");
     node.fails("letters retry --cause timeout", "no dead letter fits");
-    node.fails("letters retry --source retry", "stopped after 0 of 1: the bank is down");
+    node.fails("letters retry --source fetch", "stopped after 0 of 1: the bank is down");
     node.fails("letters retry --source bank.pay", "stopped after 0 of 3");
     node.lists("letters list", 4).await;
 
@@ -96,41 +99,23 @@ async fn letters_are_discarded_only_as_they_were_seen() -> Result<(), Box<dyn Er
     Ok(())
 }
 
-#[test]
-fn letters_of_an_earlier_release_are_reached_by_name() -> Result<(), Box<dyn Error>> {
-    let listener = TcpListener::bind(("127.0.0.1", 0))?;
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retried_event_that_another_operator_discards_is_not_counted_as_delivered()
+-> Result<(), Box<dyn Error>> {
+    let letter =
+        json!({ "id": "subscriber:mail:1-0-1.0", "attempts": 1, "version": 1, "held": false });
+    let node = Router::new()
+        .route("/cluster/letters", get(json!({ "items": [letter] }).to_string()))
+        .route("/cluster/letters/-/retry", post(StatusCode::ACCEPTED))
+        .route("/cluster/letters/-", get(StatusCode::GONE));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let at = listener.local_addr()?.to_string();
-    // The earlier release has only the route of one subscriber.
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().map_while(Result::ok) {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty())).concat();
-            let is_known = head.starts_with("GET /cluster/subscribers/mail/dead-letters ");
-            let (status, body) =
-                if is_known { (200, r#"{"deadLetters":[]}"#) } else { (404, "{}") };
-            let length = body.len();
-            write!(
-                stream,
-                "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
-            )
-            .expect("the command reads its answer");
-        }
-    });
-    let letters = |arguments: &[&str]| {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_catga"));
-        command
-            .env_clear()
-            .env("ADMIN_TOKEN", TOKEN)
-            .arg("letters")
-            .args(arguments)
-            .args(["--at", &at])
-            .output()
-    };
-    assert_eq!(String::from_utf8(letters(&["mail"])?.stdout)?, "no dead letters\n");
-    for arguments in [&[][..], &["discard", "send:a"]] {
-        let error = String::from_utf8(letters(arguments)?.stderr)?;
-        assert!(error.contains("earlier release") && error.contains("`letters NAME`"), "{error}");
-    }
+    tokio::spawn(axum::serve(listener, node).into_future());
+
+    let output = catga(&["letters", "retry", "--all", "--at", &at], Path::new("unused"));
+    let text = String::from_utf8(output.stdout)?;
+    assert!(text.starts_with("0 delivered") && text.contains("has discarded it"), "{text}");
+    assert!(!output.status.success());
     Ok(())
 }
 

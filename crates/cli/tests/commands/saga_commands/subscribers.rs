@@ -61,14 +61,14 @@ async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn
     let node = Served::start(Catga::builder().service(|_| Renamed).data_dir(dir.path())).await;
     node.lists("subscribers list", 3).await;
     node.prints("subscribers list", "ownerless");
-    node.prints("letters mail/guests list", "no template");
+    node.prints("letters list --source mail/guests", "no template");
     node.prints("subscribers remove count", "is removed");
     node.prints("subscribers hand-over mail/guests greet", "is handed over");
     node.lists("subscribers list", 1).await;
     node.prints("subscribers pause greet", "is paused");
     node.prints("subscribers list", "paused-by-operator");
     node.prints("subscribers resume greet", "is resumed");
-    node.prints("letters greet retry", "1 delivered");
+    node.prints("letters retry --source greet", "1 delivered");
     Ok(())
 }
 
@@ -84,6 +84,6 @@ async fn retry_does_not_wait_for_held_jobs() -> Result<(), Box<dyn Error>> {
     node.0.publish(Counted { page: "home".into() }).await?;
     WAIT.until("it is skipped", || node.0.skip_event("greet")).await;
     WAIT.until("it is a dead letter", || node.0.subscribers()[0].dead_letters == 1).await;
-    node.fails("letters greet retry", "without CATGA_HOLD_JOBS");
+    node.fails("letters retry --source greet", "without CATGA_HOLD_JOBS");
     Ok(())
 }

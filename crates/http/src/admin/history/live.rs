@@ -84,7 +84,7 @@ impl LiveHistory {
                     Ok(event) => event,
                     Err(fault) => return Some(Err(fault)),
                 };
-                let view = self.views.of(&self.node, false, &event).await;
+                let view = self.views.of(&self.node, &event).await;
                 let data = serde_json::to_string(&view).expect("an event is written as JSON");
                 return Some(Ok(sse::message(HistoryCursor::from(&event), &data)));
             }

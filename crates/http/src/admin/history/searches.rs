@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use catga_core::{Offset, Position};
 use catga_host::timeout;
-use catga_monitor::{WrongPosition, find_id_from, recent_streams};
+use catga_monitor::{WrongPosition, find_id, recent_streams};
 use catga_runtime::Trails;
 
 use super::parameters::{self, Parameters};
@@ -70,8 +70,7 @@ async fn find(request: &mut AdminRequest) -> Answer {
     parameters.finish()?;
     let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
     let categories = request.state.history.aggregates.categories().map(str::to_owned).collect();
-    let scan =
-        move |budget| async move { find_id_from(&node, &id, &from, categories, &budget).await };
+    let scan = move |budget| async move { find_id(&node, &id, &from, categories, &budget).await };
     found(&request.state.scans.run(scan).await??)
 }
 

@@ -1,6 +1,6 @@
 use catga_core::{Offset, RecordedEvent, StreamName, TraceContext};
 use catga_monitor::EffectJob;
-use catga_runtime::{Node, payload_json, payload_json_in};
+use catga_runtime::{Node, payload_json_in};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub(super) struct Effect {
     pub(super) events: Vec<Event>,
 }
 
-/// A recorded event. Its payload is decoded without its type: ids and bytes are hexadecimal.
+/// A recorded event. Its payload is decoded without its type: bytes are hexadecimal, unless they are a UUID.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = HistoryEvent))]
 #[serde(rename_all = "camelCase")]
@@ -82,16 +82,14 @@ pub(super) struct Event {
 pub(super) struct EventViews(Offset, Option<EffectJob>);
 
 impl EventViews {
-    /// The event of a saga is hexadecimal, unless it `decodes`.
-    pub(super) async fn of(&mut self, node: &Node, decodes: bool, event: &RecordedEvent) -> Event {
-        let (decoder, offset) = (decodes.then_some(node), event.meta.position.offset);
+    pub(super) async fn of(&mut self, node: &Node, event: &RecordedEvent) -> Event {
+        let offset = event.meta.position.offset;
         if self.0 != offset {
             *self = Self(offset, EffectJob::at(node, offset).await);
         }
-        let of_saga = decoder.and_then(|node| node.sagas().decode(event));
-        let untyped = || match decoder {
-            Some(_) => payload_json_in(None, &event.payload),
-            None => payload_json(&event.payload),
+        let data = match node.sagas().decode(event) {
+            Some(of_saga) => of_saga.json,
+            None => payload_json_in(None, &event.payload),
         };
         let meta = &event.meta;
         Event {
@@ -103,7 +101,7 @@ impl EventViews {
             schema: event.schema,
             at: meta.at.to_string(),
             tags: event.tags.iter().map(ToString::to_string).collect(),
-            data: of_saga.map_or_else(untyped, |decoded| decoded.json),
+            data,
             message_id: meta.message_id.to_string(),
             correlation: meta.correlation.as_deref().map(str::to_owned),
             causation: meta.causation.map(|id| id.to_string()),

@@ -51,7 +51,7 @@ pub(super) const OPERATION: BuiltIn = BuiltIn {
     role: Some(Role::Viewer),
     query: &[STATE, COMMAND, KEY, TEXT, OUTCOME, SINCE, UNTIL, CAUSE, SEEN, GROUP, FROM, LIMIT],
     answer: "A page, or with `group` the groups. A viewer always gets counts",
-    reply: Reply::NamedObject(named!(super::schemas::Found, "CatgaSagas")),
+    reply: Reply::Named(named!(super::schemas::Found, "CatgaSagas")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -131,12 +131,6 @@ pub(super) async fn list(request: &mut AdminRequest) -> Answer {
     }
     let (from, limit) = page(&mut request.query);
     let node = caught_up(request).await?;
-    // Earlier clients expect that a page of the open sagas of a state is full unless it is the last.
-    let mut of_state = SagaFilter::default();
-    (of_state.state, of_state.seen) = (filter.state, filter.seen);
-    if filter == of_state && !filter.includes_ended() {
-        return found(&node.sagas().find(&filter, &from, limit, &|| false).await?);
-    }
     let scan = request.state.scans.run(move |budget| async move {
         node.sagas().find(&filter, &from, limit, &|| budget.is_spent()).await
     });

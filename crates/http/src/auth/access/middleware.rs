@@ -128,7 +128,7 @@ fn trace_id(parts: &Parts, guard: &Guard) -> u128 {
 }
 
 /// Reports a handler that uses the `Idempotency-Key` of its request as a key of the program. Making the key the
-/// caller's own would run the retry of an earlier build's request again.
+/// caller's own would run the retry of a request again, since the journal has its answer under the program's key.
 fn watch_client_key(parts: &Parts, guard: &Guard) -> Option<impl Fn(&str) + use<>> {
     let (header, access) = (parts.headers.get("idempotency-key")?.clone(), guard.access.clone());
     let path = parts.extensions.get::<MatchedPath>().cloned();

@@ -38,8 +38,6 @@ pub(crate) enum Reply {
     /// Any object.
     Object,
     Named(Named),
-    /// Earlier releases have described it as any object, so its schema still says that it is one.
-    NamedObject(Named),
 }
 
 /// A parameter in the query string.
@@ -125,9 +123,6 @@ impl BuiltIn {
             Reply::Empty => None,
             Reply::Object => Some(object! { "type": "object" }),
             Reply::Named(named) => Some(document.components.built_in(named)),
-            Reply::NamedObject(named) => {
-                Some(object! { "type": "object", "allOf": [document.components.built_in(named)] })
-            }
         };
         responses[self.status] = response(self.answer, reply);
         let media = object! { "schema": object! { "type": "object" } };

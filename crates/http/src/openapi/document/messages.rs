@@ -132,7 +132,7 @@ fn headers(document: &Document<'_>, operation: &Operation) -> Vec<Value> {
         in_header("X-Correlation-Id", "The id of what the request belongs to", text()),
     ];
     if operation.is_command {
-        headers.push(idempotency_key(document, operation));
+        headers.extend(idempotency_key(document, operation));
     } else {
         let levels = object! { "type": "string", "enum": ["local", "session", "linearizable"] };
         headers.push(in_header("Catga-Read", "How recent the reply must be", levels));
@@ -153,24 +153,20 @@ fn headers(document: &Document<'_>, operation: &Operation) -> Vec<Value> {
     headers
 }
 
-fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Value {
+/// None for a command that is not recorded: each request runs it, whatever its key is.
+fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Value> {
     let description = match operation.handler {
         Handler::Recorded => "Makes retries safe: one key is one command",
         Handler::Elsewhere => {
             "One key is one command, if the handler at the other node takes a transaction"
         }
-        Handler::Plain => "Has no effect: this command is not recorded, and each request runs it",
+        Handler::Plain => return None,
     };
     let is_anonymous =
         document.access.callers.is_some() && operation.policy.audience() == Audience::Anyone;
     let length_min = if is_anonymous { ANONYMOUS_KEY_BYTES_MIN } else { 1 };
     let schema = object! { "type": "string", "pattern": format!("^[!-~]{{{length_min},255}}$") };
-    let mut header = in_header("Idempotency-Key", description, schema);
-    // It stays listed, since clients that were generated earlier have an argument for it.
-    if operation.handler == Handler::Plain {
-        header["deprecated"] = json!(true);
-    }
-    header
+    Some(in_header("Idempotency-Key", description, schema))
 }
 
 fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {

@@ -10,7 +10,6 @@ use serde_json::de::SliceRead;
 
 use super::json_with_params::JsonWithParams;
 use super::watch::Watch;
-use super::watched::Watched;
 use crate::request::params::param_value::{ParamValue, ParamsDeserializer};
 
 /// A message of any type, while it is read.
@@ -79,15 +78,15 @@ impl<M: Message> Draft for DraftOf<M> {
 
 fn with_body<M: Message>(source: Source<'_, '_>, watch: &Watch<'_>) -> Result<M, Error> {
     match source {
-        Source::Body(json) => M::deserialize(Watched(json, watch)),
-        Source::BodyAndPath(merged) => M::deserialize(Watched(merged, watch)),
+        Source::Body(json) => watch.read(json),
+        Source::BodyAndPath(merged) => watch.read(merged),
         params => without_body(params, watch),
     }
 }
 
 fn without_body<M: Message>(source: Source<'_, '_>, watch: &Watch<'_>) -> Result<M, Error> {
     match source {
-        Source::Params(values) => M::deserialize(Watched(ParamsDeserializer(values), watch)),
+        Source::Params(values) => watch.read(ParamsDeserializer(values)),
         Source::Body(_) | Source::BodyAndPath(_) => unreachable!("the body of a GET is not read"),
     }
 }

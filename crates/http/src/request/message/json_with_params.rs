@@ -109,7 +109,10 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for MergedMap<'de, A> {
         seed: K,
     ) -> Result<Option<K::Value>, A::Error> {
         match self.next_name()? {
-            Some(name) => read_key(&name, seed).map(Some),
+            Some(Cow::Borrowed(name)) => {
+                seed.deserialize(BorrowedStrDeserializer::new(name)).map(Some)
+            }
+            Some(Cow::Owned(name)) => seed.deserialize(StrDeserializer::new(&name)).map(Some),
             None => Ok(None),
         }
     }
@@ -132,20 +135,8 @@ pub(crate) fn is_same(value: &Value, text: &str) -> bool {
     }
 }
 
-/// Gives `seed` a key that [`KeySeed`] has read.
-#[allow(clippy::ptr_arg, reason = "a seed may need a borrowed key")]
-pub(super) fn read_key<'de, K: DeserializeSeed<'de>, E: serde::de::Error>(
-    key: &Cow<'de, str>,
-    seed: K,
-) -> Result<K::Value, E> {
-    match key {
-        Cow::Borrowed(key) => seed.deserialize(BorrowedStrDeserializer::new(key)),
-        Cow::Owned(key) => seed.deserialize(StrDeserializer::new(key)),
-    }
-}
-
 /// Reads a key, borrowed from the body if possible.
-pub(super) struct KeySeed;
+struct KeySeed;
 
 impl<'de> DeserializeSeed<'de> for KeySeed {
     type Value = Cow<'de, str>;

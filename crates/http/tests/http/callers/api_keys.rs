@@ -70,7 +70,6 @@ fn the_errors_of_a_file_name_the_cause_and_no_key() {
     for (text, cause) in [
         (format!("\u{feff}[[key]]\r\nid = 'a'\r\nsha256 = '{hash} '\r\ngrants = ['b',]"), None),
         (format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\nexpires = 2030-01-31T00:00:00Z"), None),
-        (format!("key = [['a', 'b', ['c'], 2030-01-31T00:00:00Z, '{hash}']]"), None),
         (
             format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\nexpires = 2030-01-31"),
             Some("a time such"),
@@ -78,6 +77,8 @@ fn the_errors_of_a_file_name_the_cause_and_no_key() {
         ("[[key]]\nid = 'a'\nsha256 = 'catga_secret'".to_owned(), Some("64 hexadecimal digits")),
         ("\n[[key]]\nid = 'a'\ngrant = 'secret'".to_owned(), Some("line 4: unknown field `grant`")),
         ("key = 'catga_secret'".to_owned(), Some("line 1: invalid type")),
+        ("key = 'a-foreign-secret'".to_owned(), Some("line 1: invalid type")),
+        ("\n[[key]]\nid = 'a'".to_owned(), Some("line 2: missing field `sha256`")),
         ("catga_secret = 1".to_owned(), Some("line 1: unknown field")),
         (format!("[[key]]\nid = 'a b'\nsha256 = '{hash}'"), Some("without blanks")),
         (format!("[[key]]\nid = 'a'\nsha256 = '{hash}'\n").repeat(2), Some("the same `sha256`")),

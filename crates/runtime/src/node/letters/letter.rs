@@ -30,6 +30,8 @@ pub struct Letter {
     pub version: u64,
     /// True if an attempt may be running, because of a retry or an outage. A retried send is no longer a dead letter.
     pub running: bool,
+    /// True from the request for a retry until it has used all its attempts. The attempts of an outage do not count.
+    pub retrying: bool,
     /// True if a retry would wait, since an operator has paused the source or this node holds its jobs.
     pub held: bool,
 }

@@ -214,6 +214,7 @@ impl<'a> Letters<'a> {
             id: id_of(queue, &letter).to_string(),
             kind: self.kind_of(queue),
             source: queue.name().to_owned(),
+            retrying: letter.has_attempts_left(),
             message: letter.event,
             stream: Some(letter.stream),
             attempts: letter.attempts,
@@ -252,6 +253,7 @@ impl<'a> Letters<'a> {
             waiting: 0,
             version: offset.0,
             running: false,
+            retrying: false,
         })
     }
 }

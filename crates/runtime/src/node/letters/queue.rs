@@ -77,16 +77,21 @@ impl<'a> EventQueue<'a> {
         })
     }
 
-    /// The position and the index of each dead letter that a recent request has discarded. A table discards whole
-    /// effects, so its entries have no index.
-    pub(in crate::node) async fn discarded(&self) -> Result<Vec<(Position, Option<u32>)>, Fault> {
-        let position = |offset| self.node.0.context.position(offset);
-        if let Some(table) = &self.table {
-            let effects = table.discarded().await?;
-            return Ok(effects.iter().map(|&offset| (position(offset), None)).collect());
-        }
-        let events = self.node.subscriber_admin().discarded(self.name).await?;
-        Ok(events.iter().map(|&(offset, index)| (position(offset), Some(index))).collect())
+    /// True if a recent request has discarded the event at `position` and `index`. A table discards whole effects.
+    pub(super) async fn was_discarded(
+        &self,
+        position: Position,
+        index: u32,
+    ) -> Result<bool, Fault> {
+        let is_discarded = if let Some(table) = &self.table {
+            table.discarded().await?.contains(&position.offset)
+        } else {
+            let admin = self.node.subscriber_admin();
+            // Fails for a subscriber that was removed or handed over, whose events would look as if they were delivered.
+            admin.dead_letters(self.name).await?;
+            admin.discarded(self.name).await?.contains(&(position.offset, index))
+        };
+        Ok(is_discarded && position == self.node.0.context.position(position.offset))
     }
 
     /// Records a `request` for one dead letter. With `expected`, the request is rejected unless the dead letter is in

@@ -6,7 +6,9 @@
 use catga_core::{RecordedEvent, Timestamp};
 
 use super::status::outcome_of;
+use crate::base::payload_json::searched_json;
 use crate::command::catalog::Catalog;
+use crate::command::stored::StoredCommand;
 use crate::sagas::records::event::{
     ANSWERED, BEGAN, COMPLETED, ENDED, PLANNED, SagaChange, SagaEvent,
 };
@@ -136,13 +138,16 @@ impl SagaFilter {
         // The summaries must have the words of all that is searched here: see `words.rs`.
         let Some(text) = &self.text else { return Some(String::new()) };
         let in_origin = || text.match_in_origin(&event.meta);
+        let json_of = |command: &StoredCommand| {
+            searched_json(catalog.format_of(&command.name), &command.payload)
+        };
         let in_input = |json| text.match_in_json("input", &json);
         match change {
-            SagaChange::Began(run) => in_input(catalog.json_of(&run.input)).or_else(in_origin),
+            SagaChange::Began(run) => in_input(json_of(&run.input)).or_else(in_origin),
             SagaChange::Planned(plan) => text
                 .match_in("step", &plan.target)
                 .or_else(|| in_input(payload_json(&plan.input)))
-                .or_else(|| in_input(catalog.json_of(plan.compensation.as_ref()?))),
+                .or_else(|| in_input(json_of(plan.compensation.as_ref()?))),
             SagaChange::Completed(result) | SagaChange::Answered(result) => {
                 // A fault is not searched, since its text may be encrypted.
                 if outcome_of(&result) == "fault" {

@@ -12,9 +12,9 @@ use catga_journal::Search;
 
 use super::filter::EVENTS_WITH_TEXT;
 use super::status::outcome_of;
+use crate::base::payload_json::searched_json;
 use crate::base::search_text::words::{AddWord, add_words_of_json, add_words_of_text};
 use crate::command::stored::decode;
-use crate::payload_json_in;
 use crate::sagas::records::event::{SagaChange, SagaEvent};
 
 /// Adds the words of the events of sagas in `effect`. The function is a [`catga_journal::WordsOf`].
@@ -55,7 +55,7 @@ fn add_words_of_event(event: &NewEvent, metadata: &Metadata, add: AddWord<'_>) {
 
 fn add_words_of_payload(payload: &[u8], add: AddWord<'_>) {
     // Without a format, a payload of one digit gets the words of both its readings.
-    add_words_of_json(&payload_json_in(None, payload), add);
+    add_words_of_json(&searched_json(None, payload), add);
 }
 
 fn add_words_of_origin(event: &NewEvent, metadata: &Metadata, add: AddWord<'_>) {

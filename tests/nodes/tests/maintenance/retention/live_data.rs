@@ -1,4 +1,4 @@
-//! What stays on disk after compactions. With `--no-capture` the tests print their figures.
+//! What stays on disk after compactions. With `--show-output` the tests print their figures.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -40,7 +40,8 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     let position = node.dead_letters("sales").await.expect("listed")[0].position;
     node.retry_dead_letter("sales", position, 1).await.expect("requested");
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 2, 1)]);
-    let retry = || node.retry_idle_dead_letter("sales", position, 1, 2);
+    let id = format!("table:sales:{position}.1");
+    let retry = || node.letters().retry_version(&id, 2);
     let (one, other) = tokio::join!(retry(), retry());
     assert_ne!(one.is_ok(), other.is_ok(), "{one:?} {other:?}");
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 3, 1)]);

@@ -1,4 +1,4 @@
-//! Selects dead letters of any kind, by their ids or by a filter, and shows them or passes them to the [`Queue`].
+//! Selects dead letters of any kind, by their ids or by a filter.
 
 use std::error::Error;
 
@@ -6,15 +6,12 @@ use hyper::StatusCode;
 use serde::Deserialize;
 
 use super::progress::Watched;
-use super::queue::{Chosen, Queue};
-use super::{Filter, LettersCommand, check_count};
-use crate::Done;
+use super::queue::Chosen;
+use super::{Filter, PATH};
 use crate::client::Call;
 use crate::failure::CommandError;
 use crate::node::{NodeApi, expect, rejection};
-use crate::operator::{Target, encoded};
-
-const PATH: &str = "/cluster/letters";
+use crate::operator::encoded;
 
 /// A page of dead letters, as a node lists it.
 #[derive(Deserialize)]
@@ -32,61 +29,9 @@ struct Letter {
     held: bool,
 }
 
-pub(super) async fn run(command: LettersCommand, target: &Target) -> Done {
-    let mut api = target.connect().await?;
-    check_release(&mut api).await?;
-    let query = command.filter().query();
-    let mut queue = Queue { api, path: PATH.to_owned(), version_parameter: "version" };
-    match command {
-        LettersCommand::Causes { .. } => {
-            let columns = ["kind", "source", "count", "waiting", "first", "last", "cause"];
-            target
-                .list_at(queue.api, &format!("{PATH}/causes?{query}"), "dead letters", &columns)
-                .await
-        }
-        LettersCommand::List { from, limit, .. } => {
-            let from = from.unwrap_or_default();
-            let path =
-                format!("{PATH}?{query}from={}&limit={}", encoded(&from), limit.unwrap_or(100));
-            let columns = ["id", "message", "stream", "attempts", "waiting", "running", "error"];
-            target.list_at(queue.api, &path, "dead letters", &columns).await
-        }
-        LettersCommand::Retry { ids, all, rate, .. } => {
-            // An operator whose subscriber is called `retry` may expect `letters retry` to count its dead letters.
-            if ids.is_empty() && query.is_empty() && !all {
-                return Err("name the dead letters by their ids, --source, --kind or --cause, or give --all".into());
-            }
-            let chosen = choose(&mut queue.api, &ids, &query).await?;
-            queue.retry(chosen, rate, target.output).await
-        }
-        LettersCommand::Discard { ids, count, force, .. } => {
-            let chosen = choose(&mut queue.api, &ids, &query).await?;
-            if ids.is_empty() {
-                check_count(chosen.len(), count)?;
-            }
-            queue.discard(&chosen, force, target.output).await
-        }
-    }
-}
-
-/// Fails with advice if the node lacks the routes. Their 404 would otherwise look like a missing dead letter.
-async fn check_release(api: &mut NodeApi) -> Result<(), CommandError> {
-    // With this kind, the node reads neither its subscribers' queues nor its sends.
-    let answer = api.send_as_operator(Call::get(format!("{PATH}?kind=table&limit=1"))).await?;
-    if answer.status != StatusCode::NOT_FOUND {
-        return expect(answer, StatusCode::OK).map(drop);
-    }
-    let why = format!(
-        "{} has no list of all dead letters; it may run an earlier release. Ask another node, or use `letters NAME` \
-         for one subscriber or table, and `sends list --dead-letters`",
-        api.at
-    );
-    Err(CommandError::new("not-found", why))
-}
-
 impl Filter {
     /// The parameters of the query, each with a `&` after it.
-    fn query(&self) -> String {
+    pub(super) fn query(&self) -> String {
         let cause = self.cause.as_deref().map(str::trim).filter(|cause| !cause.is_empty());
         let mut query = String::new();
         for (name, value) in
@@ -101,7 +46,7 @@ impl Filter {
 }
 
 /// Selects the dead letters by `ids`, or else by the filter in `query`.
-async fn choose(
+pub(super) async fn choose(
     api: &mut NodeApi,
     ids: &[String],
     query: &str,
@@ -128,7 +73,8 @@ async fn choose(
 async fn find(api: &mut NodeApi, operand: &str) -> Result<Chosen, CommandError> {
     let (id, version) = split_version(operand);
     let answer = api.send_as_operator(Call::get(format!("{PATH}/-?id={}", encoded(id)))).await?;
-    let letter = if answer.status == StatusCode::NOT_FOUND && version.is_some() {
+    let is_missing = matches!(answer.status, StatusCode::NOT_FOUND | StatusCode::GONE);
+    let letter = if is_missing && version.is_some() {
         // A repeated command goes on with its other dead letters. The node refuses this one, and the result says so.
         Letter { id: id.to_owned(), attempts: 0, version: 0, held: false }
     } else {
@@ -161,10 +107,7 @@ impl From<Letter> for Chosen {
         let watched = if let Some(name) = id.strip_prefix("send:") {
             Watched::Send { name: name.to_owned(), version, is_held: held }
         } else {
-            // The route of one queue calls a subscriber `NAME`, and a table `table:NAME`.
-            let (queue, event) = id.rsplit_once(':').unwrap_or_default();
-            let queue = queue.strip_prefix("subscriber:").unwrap_or(queue);
-            Watched::Event { queue: queue.to_owned(), event: event.to_owned(), attempts }
+            Watched::Event { attempts }
         };
         Self { id, version, is_pinned: false, watched }
     }
