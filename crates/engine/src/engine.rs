@@ -20,26 +20,26 @@ use crate::{
 /// | 2 | [`Directive::CloseSession`] |
 /// | 3 | effects contain the digest of their command ([`Effect::digest`]) |
 /// | 4 | the history keeps the whole [metadata](crate::Metadata) of a command |
-/// | 5 | [`KEYS_IN_STATE`], [`FORGETS_EVENTS`] |
-/// | 6 | [`COMPACT_STORAGE`] |
-/// | 7 | [`JOURNAL_SECRET`] |
+/// | 5 | [`KEYS_IN_STATE`]; journals forget events, and compact their histories |
+/// | 6 | journals compress and merge segments, drop overwritten records, and write the second format of backups |
+/// | 7 | the journal has a secret, for the ids of subscribers and the hashes of private fields |
 pub const ENGINE_VERSION: u32 = 7;
+
+/// The oldest engine version that this release writes. It reads the entries of all versions.
+///
+/// A starting node raises an older journal to this version, and every new entry has at least this version. So no code
+/// needs to ask whether a feature up to this version is active.
+pub const OLDEST_WRITTEN_ENGINE_VERSION: u32 = 7;
+
+/// The highest engine version that this build can apply, which is [`ENGINE_VERSION`] in a release.
+///
+/// With the feature `failpoints` it is the next version, which changes no rule. Tests activate that version.
+pub const HIGHEST_ENGINE_VERSION: u32 = ENGINE_VERSION + cfg!(feature = "failpoints") as u32;
 
 /// The first engine version whose idempotency keys are in the [`State`], each with its own expiry time.
 pub const KEYS_IN_STATE: u32 = 5;
 
-/// The first engine version whose journals leave forgotten events out, and compact their histories.
-pub const FORGETS_EVENTS: u32 = 5;
-
-/// The first engine version whose journals compress and merge sealed segments, drop overwritten records, and write
-/// the second format of backups. It decides entries as version 5 does.
-pub const COMPACT_STORAGE: u32 = 6;
-
-/// The first engine version whose members all use the secret of the journal, for the ids of subscribers and the hashes
-/// of private fields. It decides entries as version 5 does.
-pub const JOURNAL_SECRET: u32 = 7;
-
-/// The engine version of a new journal.
+/// The engine version of a journal that no node has raised yet.
 pub const FIRST_ENGINE_VERSION: u32 = 1;
 
 /// The state machine. It applies entries in log order and decides which effects are recorded.
@@ -138,7 +138,7 @@ impl<S: State> Engine<S> {
         out: &mut Applied,
     ) -> Result<(), ApplyError> {
         out.clear();
-        if entry.engine > ENGINE_VERSION {
+        if entry.engine > HIGHEST_ENGINE_VERSION {
             return Err(ApplyError::NewerEngine { entry: entry.engine });
         }
         self.time_ms = self.time_ms.saturating_add(entry.elapsed_ms);

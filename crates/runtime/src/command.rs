@@ -98,8 +98,8 @@ pub(crate) struct Commands {
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) forwarder: Arc<Forwarder>,
-    pub(crate) ids: Arc<MessageIds>,
     pub(crate) secrets: Arc<Secrets>,
+    pub(crate) ids: Arc<MessageIds>,
     pub(crate) admission: Arc<Admission>,
     pub(crate) people: Arc<PersonKeys>,
     pub(crate) releases: Arc<Releases>,
@@ -140,8 +140,9 @@ impl Commands {
         let sends = Arc::<SendCount>::default();
         let balancer = Arc::new(Balancer::new(node.clone(), announcement, sends.clone()));
         let forwarder = Arc::new(Forwarder::new(node.clone(), balancer.clone()));
-        let ids = Arc::new(MessageIds::open(node.clone(), forwarder.clone()).await?);
         let secrets = Arc::new(Secrets::new(node.clone()));
+        let ids =
+            Arc::new(MessageIds::open(node.clone(), forwarder.clone(), secrets.clone()).await?);
         let admission = Arc::new(Admission::new(node.clone(), ids.clone(), secrets.clone()));
         let releases = Arc::new(Releases::open(node.clone(), release).await?);
         let committer = Arc::new(Committer::new(

@@ -43,7 +43,6 @@ export const FINDINGS = [
   { code: "jobs-held", class: "needs-operator", severity: "warning", title: "Background work is held on {node}" },
   { code: "lease-time-long", class: "needs-operator", severity: "warning", title: "A holder of leases has a long lease time" },
   { code: "memory-low", class: "needs-operator", severity: "warning", title: "Memory is low on {node}" },
-  { code: "metadata-dropped", class: "needs-operator", severity: "warning", title: "Events were recorded without their metadata" },
   { code: "nearly-full", class: "needs-operator", severity: "warning", title: "The limit of {what} is nearly reached on {node}" },
   { code: "rehearsal-failed", class: "needs-operator", severity: "warning", title: "The build of {node} cannot run some open sagas or jobs" },
   { code: "restored-jobs-held", class: "needs-operator", severity: "warning", title: "The background work of a restored backup is held" },

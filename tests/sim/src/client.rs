@@ -277,7 +277,6 @@ impl Client {
         };
         let answer = match (replied.answer, action) {
             (Err(Failure::Fault(fault)), _) => {
-                known.coverage.no_room += u64::from(fault.code() == FaultCode::KeysExhausted);
                 match fault.outcome() {
                     Outcome::NotExecuted => known.coverage.not_executed += 1,
                     Outcome::Unknown => known.coverage.unknown += 1,

@@ -75,8 +75,6 @@ pub struct Coverage {
     pub dead_letters: u64,
     /// Idempotency keys that were used again after they had expired.
     pub keys_used_again: u64,
-    /// Commands rejected because the table of keys was full.
-    pub no_room: u64,
     /// How often each invariant was evaluated.
     pub evaluated: Evaluations,
     /// Counts that apply only to a cluster.
@@ -230,9 +228,7 @@ impl Coverage {
             ("mixed versions at end", cluster.mixed),
             ("activated new version", cluster.gone_over),
         ];
-        // Only keys in memory are limited, and only a single node runs an engine version that keeps them there.
-        let alone =
-            [("starts on trimmed log", self.from_purged_log), ("key table full", self.no_room)];
+        let alone = [("starts on trimmed log", self.from_purged_log)];
         let is_cluster = cluster != ClusterCoverage::default();
         let rest = if is_cluster { &several[..] } else { &alone };
         let rows = one.iter().chain(rest).copied();
@@ -326,7 +322,7 @@ add_fields! {
     unanswered, refused, linearizable_reads, session_reads, power_cuts, kills, stops, elections,
     full_disks, failed_syncs, slow_disks, from_checkpoint, from_purged_log, torn_writes,
     lost_writes, lost_names, panics, endless, broken_folds, broken_deliveries, dead_letters,
-    keys_used_again, no_room, evaluated, cluster, workload, applications, shards
+    keys_used_again, evaluated, cluster, workload, applications, shards
 }
 
 add_fields! {

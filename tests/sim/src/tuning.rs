@@ -22,8 +22,6 @@ pub(crate) struct Tuning {
     pub(crate) run_time: Duration,
     /// Retention of idempotency keys; `None` is the default of a day.
     pub(crate) key_retention: Option<Duration>,
-    /// Minimum capacity of the key table, if keys expire soon.
-    pub(crate) keys: usize,
     /// Whether disks corrupt files that a node needs to start, and fail reads and writes.
     pub(crate) corrupts_disks: bool,
     /// Behaviour of the name servers without an injected fault.
@@ -40,18 +38,14 @@ impl Tuning {
         self.log_kept_bytes + 3 * self.checkpoint_bytes + 2 * self.segment_bytes as usize
     }
 
-    /// Limits of a node that starts at `now`. If keys expire soon, the key table's capacity varies between starts,
-    /// which must not affect acknowledged commands.
-    pub(crate) fn limits(&self, now: Duration) -> catga::Limits {
+    /// Limits of a node.
+    pub(crate) fn limits(&self) -> catga::Limits {
         let mut limits = catga::Limits::default();
         // Many checks wait for a dead letter.
         limits.delivery_attempts = 3;
         // In half of the runs, commands wait for a table that is only a few effects behind.
         if self.cached_bytes == 0 {
             limits.table_lag = 8;
-        }
-        if self.key_retention.is_some() {
-            limits.keys = self.keys << (now.as_millis() % 3);
         }
         limits
     }
@@ -76,7 +70,6 @@ impl Tuning {
         let is_short = late.u8(0..4) == 0;
         let retention = Duration::from_millis(late.u64(300..=3_000));
         let corrupts_disks = late.bool();
-        let keys = late.usize(60..=300);
         let names = match late.u8(0..12) {
             // Longer than the connect timeout.
             0..=1 => NameService::Slow(Duration::from_millis(late.u64(1_100..=4_000))),
@@ -96,7 +89,6 @@ impl Tuning {
                 ..=Duration::from_millis(rng.u64(1..=8)),
             run_time: Duration::from_millis(rng.u64(50..=2500)),
             key_retention: is_short.then_some(retention),
-            keys,
             corrupts_disks,
             names,
             copies_on_write: late.u8(0..4) == 0,

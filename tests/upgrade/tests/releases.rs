@@ -4,9 +4,7 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
-use catga::ENGINE_VERSION;
 use catga_cli::client::{Answer, Call, Client};
 use catga_crash_test::{compare_nodes, rolling_upgrade};
 use catga_fleet::{ServerOptions, Servers, free_port};
@@ -16,16 +14,13 @@ use tokio::task::JoinSet;
 const OLD: &str = env!("CARGO_BIN_EXE_shop-old");
 const NEW: &str = env!("CARGO_BIN_EXE_shop-new");
 
-/// Starts three nodes of the old release, with these variables.
-async fn start_old(dir: &Path, variables: &[(&'static str, &str)]) -> Servers {
+/// Starts three nodes of the old release.
+async fn start_old(dir: &Path) -> Servers {
     let first = free_port(3);
     let members = (0..3).map(|number| format!("http://127.0.0.1:{}", first + number));
     let members = members.collect::<Vec<_>>().join(",");
     let options = ServerOptions::cluster(OLD, dir);
-    let with_members = |options: ServerOptions| {
-        let options = options.variable("CLUSTER_MEMBERS", &*members);
-        variables.iter().fold(options, |options, (name, value)| options.variable(name, *value))
-    };
+    let with_members = |options: ServerOptions| options.variable("CLUSTER_MEMBERS", &*members);
     let mut servers = Servers::new(options.into_iter().map(with_members).collect(), first);
     servers.spawn().expect("they start");
     servers.wait_until_ready().await.expect("they are ready");
@@ -39,10 +34,6 @@ async fn send(servers: &Servers, call: Call) -> Answer {
 
 fn body(answer: &Answer) -> Value {
     serde_json::from_slice(&answer.body).expect("JSON")
-}
-
-async fn engines(servers: &Servers) -> Vec<u32> {
-    servers.statuses().await.into_iter().map(|(_, status)| status.engine_version).collect()
 }
 
 fn is_restarting(answer: &Answer) -> bool {
@@ -75,11 +66,10 @@ async fn cancel_orders(client: &mut Client, order: &Value) -> ! {
 #[tokio::test(flavor = "multi_thread")]
 async fn rolling_upgrade_fails_no_request() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut servers = start_old(dir.path(), &[]).await;
+    let mut servers = start_old(dir.path()).await;
     let order = json!({"productId": "PROD-001", "quantity": 2, "customerId": "alice"});
     let placed = body(&send(&servers, Call::post("/orders", &order).keyed("first")).await);
     let path = format!("/orders/{}", placed["orderId"].as_str().expect("its id"));
-    assert_eq!(engines(&servers).await, [1, 1, 1]);
     let no_note = send(&servers, Call::post(format!("{path}/notes"), &json!({"note": "x"}))).await;
     assert_eq!(no_note.status.as_u16(), 404, "the old release has no notes");
 
@@ -92,11 +82,6 @@ async fn rolling_upgrade_fails_no_request() {
     assert!(restart.failed.is_empty(), "{restart}: {:?}", restart.failed.first());
     assert_eq!(restart.restarts, 3);
     assert!(restart.answered > 300, "{restart}");
-    let since = Instant::now();
-    while engines(&servers).await != [ENGINE_VERSION; 3] {
-        assert!(since.elapsed() < Duration::from_secs(20), "{:?}", engines(&servers).await);
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
 
     // Both releases have the commands of an operator: by one line, and by the launcher.
     let at = format!("http://{}", servers.all()[0].address());
@@ -119,19 +104,6 @@ async fn rolling_upgrade_fails_no_request() {
     let findings = compare_nodes(&servers).await;
     assert!(findings.is_empty(), "{findings}");
 
-    // A downgrade is impossible now, and the old release reports that.
-    let one = servers.server_mut(2);
-    one.stop().await.expect("it stops");
-    one.set_program(OLD);
-    one.spawn().expect("it starts");
-    let (status, said) = one.wait_until_exited().await.expect("it ends");
-    assert!(!status.success());
-    assert!(said.contains("supports 1 at most"), "{said}");
-    one.set_program(NEW);
-    one.spawn().expect("it starts");
-    one.wait_until_ready().await.expect("it is ready");
-    let findings = compare_nodes(&servers).await;
-    assert!(findings.is_empty(), "{findings}");
     servers.stop().await.expect("they shut down");
 }
 
@@ -140,7 +112,7 @@ async fn rolling_upgrade_fails_no_request() {
 async fn sagas_of_the_old_release_end_under_the_new_one() {
     const SAGAS: std::ops::Range<u32> = 15..45;
     let dir = tempfile::tempdir().expect("a directory");
-    let mut servers = start_old(dir.path(), &[("SHOP_SAGAS", "1")]).await;
+    let mut servers = start_old(dir.path()).await;
     let order = json!({"productId": "PROD-001", "quantity": 1, "customerId": "alice"});
     let gate =
         body(&send(&servers, Call::post("/orders", &order).keyed("gate")).await)["orderId"].take();
@@ -187,7 +159,7 @@ async fn sagas_of_the_old_release_end_under_the_new_one() {
 async fn sagas_of_both_releases_end_after_a_downgrade() {
     const EACH: u32 = 10;
     let dir = tempfile::tempdir().expect("a directory");
-    let mut servers = start_old(dir.path(), &[("SHOP_SAGAS", "1")]).await;
+    let mut servers = start_old(dir.path()).await;
     let order = json!({"productId": "PROD-001", "quantity": 1, "customerId": "alice"});
     let gate = send(&servers, Call::post("/orders", &order).keyed("gate")).await;
     let gate = body(&gate)["orderId"].take();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga_cluster::{DataOptions, FoundingGate, open_single_node_with_gate};
 use catga_core::{Fault, Layer, NodeName};
-use catga_engine::{ENGINE_VERSION, FIRST_ENGINE_VERSION};
+use catga_engine::{ENGINE_VERSION, HIGHEST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION};
 use catga_host::{Host, MachineNeeds, Severity};
 use catga_runtime::{Backend, Backups, Builder, Parts, StartFault};
 
@@ -148,7 +148,7 @@ impl DataDir {
     /// still open the data.
     ///
     /// Without it a node without peers activates a newer version a day after its first start with a build
-    /// that supports it.
+    /// that supports it. The start fails if `version` is older than all that this build writes.
     #[must_use]
     pub fn engine_version_max(mut self, version: u32) -> Self {
         self.engine_version_max = Some(version);
@@ -308,16 +308,26 @@ impl Backend for DataDir {
     }
 }
 
-/// Adds a fault if this build does not support the engine version `max`.
+/// Adds a fault if this build cannot write under the engine version `max`.
 pub(crate) fn check_engine_version(max: u32, faults: &mut Vec<StartFault>) {
-    if !(FIRST_ENGINE_VERSION..=ENGINE_VERSION).contains(&max) {
-        let why = format!(
-            "it must be from {FIRST_ENGINE_VERSION} to {ENGINE_VERSION}, the versions of this build \
-             (ENGINE_VERSION_MAX in the environment)"
-        );
-        let (option, value) = ("engine_version_max", max.to_string());
-        faults.push(StartFault::BadOption { option, value, why });
-    }
+    let why = if max < OLDEST_WRITTEN_ENGINE_VERSION {
+        format!(
+            "this build writes no engine version before {OLDEST_WRITTEN_ENGINE_VERSION}, and raises older data to \
+             it; set ENGINE_VERSION_MAX={OLDEST_WRITTEN_ENGINE_VERSION}, or unset it"
+        )
+    } else if max > HIGHEST_ENGINE_VERSION {
+        format!(
+            "this build supports no engine version after {ENGINE_VERSION}; set ENGINE_VERSION_MAX={ENGINE_VERSION}, \
+             or unset it"
+        )
+    } else {
+        return;
+    };
+    faults.push(StartFault::BadOption {
+        option: "engine_version_max",
+        value: max.to_string(),
+        why,
+    });
 }
 
 /// Adds the views and cursors in `dir` to `parts`.

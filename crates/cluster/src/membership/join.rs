@@ -78,11 +78,11 @@ impl JoinHandler {
         }
         let JoinRequest { address, incarnation, was_member, member_since, version, disk_full } =
             request;
-        if incarnation != 0 && incarnation != self.incarnation {
+        if incarnation != self.incarnation {
             return Ok(JoinAnswer::WrongIncarnation(()));
         }
         let engine = (self.engine)().ok_or("the node is stopping")?;
-        if version.max(EngineVersions::FIRST) < engine.active {
+        if version < engine.active {
             return Ok(JoinAnswer::EngineTooOld(engine.active));
         }
         match disk_full {

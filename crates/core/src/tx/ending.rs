@@ -151,11 +151,3 @@ impl<A: Aggregate> Loaded<A> {
         Ok(())
     }
 }
-
-impl Tx {
-    /// True if the transaction ends a stream or begins one again; called by the runtime.
-    #[doc(hidden)]
-    pub fn has_boundaries(&self) -> bool {
-        !self.shared.staged().boundaries.is_empty()
-    }
-}

@@ -12,8 +12,8 @@ use crate::rolling::RollingHash;
 use crate::session::{IdRecord, KeptId, Session};
 use crate::sessions::{NodeStart, STARTS_REMEMBERED};
 use crate::{
-    ENGINE_VERSION, Engine, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead, State,
-    StreamHead,
+    Engine, HIGHEST_ENGINE_VERSION, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead,
+    State, StreamHead,
 };
 
 type Result<T> = std::result::Result<T, RestoreError>;
@@ -41,7 +41,7 @@ impl Engine<MemoryState> {
             return Err(RestoreError::Format { found });
         }
         let version = from.number_to(u64::from(u32::MAX), "engine version")? as u32;
-        if version > ENGINE_VERSION {
+        if version > HIGHEST_ENGINE_VERSION {
             return Err(RestoreError::NewerEngine { version });
         }
         let mut engine = Self::new(MemoryState::new(), limits);
@@ -114,7 +114,7 @@ impl Engine<MemoryState> {
             let recorded = self.read_recorded(from)?;
             session.kept.insert(sequence, KeptId { since_ms, recorded });
         }
-        // Checkpoints of earlier builds can have ids below the mark.
+        // A stored checkpoint can have ids below the mark.
         session.forget_below_mark();
         Ok(session)
     }

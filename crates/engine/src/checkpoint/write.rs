@@ -104,7 +104,7 @@ fn write_state(state: &MemoryState, out: &mut ByteWriter) {
     }
 }
 
-/// Writes nothing without keys, so that builds before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE) read the checkpoint.
+/// Writes nothing without keys, as in the checkpoints from before [`KEYS_IN_STATE`](crate::KEYS_IN_STATE).
 fn write_key_heads(state: &MemoryState, time_ms: u64, out: &mut ByteWriter) {
     let mut keys = state.keys.sorted();
     keys.retain(|(_, head)| head.is_live(time_ms));

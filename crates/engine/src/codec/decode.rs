@@ -7,8 +7,8 @@ use catga_core::{
 use super::fields::{Field, Fields};
 use super::layout;
 use crate::{
-    DecodeEntryError, Directive, ENGINE_VERSION, Effect, Entry, IdempotencyKey, MAX_ENTRY_BYTES,
-    MAX_ENTRY_EFFECTS, Metadata, RecordWrite, RecordedAnswer,
+    DecodeEntryError, Directive, Effect, Entry, HIGHEST_ENGINE_VERSION, IdempotencyKey,
+    MAX_ENTRY_BYTES, MAX_ENTRY_EFFECTS, Metadata, RecordWrite, RecordedAnswer,
 };
 
 type Result<T> = std::result::Result<T, DecodeEntryError>;
@@ -48,7 +48,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry> {
 /// Replaces `error` by `NewerEngine` if the entry needs an unsupported engine version.
 #[cold]
 fn blame_version(error: DecodeEntryError, engine: u32) -> DecodeEntryError {
-    if engine > ENGINE_VERSION { DecodeEntryError::NewerEngine { engine } } else { error }
+    if engine > HIGHEST_ENGINE_VERSION { DecodeEntryError::NewerEngine { engine } } else { error }
 }
 
 struct Decoder<'a> {

@@ -4,8 +4,8 @@ mod sessions;
 
 use catga_core::{Condition, Offset, SessionId};
 use catga_engine::{
-    ApplyError, Directive, ENGINE_VERSION, Effect, Engine, Entry, Limits, Lookup, MemoryState,
-    RecordedAnswer, State,
+    ApplyError, Directive, Effect, Engine, Entry, HIGHEST_ENGINE_VERSION, Limits, Lookup,
+    MemoryState, RecordedAnswer, State,
 };
 
 use crate::support::{
@@ -245,9 +245,9 @@ fn an_entry_of_a_newer_engine_changes_nothing() {
     let mut bench = Bench::open(small());
     let before = bench.engine.checkpoint();
     let effects = vec![effect(1)];
-    let entry = Entry { engine: ENGINE_VERSION + 1, elapsed_ms: 5, wall: wall(5), effects };
+    let entry = Entry { engine: HIGHEST_ENGINE_VERSION + 1, elapsed_ms: 5, wall: wall(5), effects };
     let rejected = bench.engine.apply(&entry, &entry.encode(), &mut bench.out);
-    assert_eq!(rejected, Err(ApplyError::NewerEngine { entry: ENGINE_VERSION + 1 }));
+    assert_eq!(rejected, Err(ApplyError::NewerEngine { entry: HIGHEST_ENGINE_VERSION + 1 }));
     assert!(bench.out.verdicts.is_empty());
     assert_eq!(bench.engine.checkpoint(), before);
 }
@@ -259,7 +259,7 @@ fn an_entry_must_have_the_version_that_it_activates() {
         directive: Some(Directive::RaiseEngine { to }),
         ..effect(sequence)
     };
-    let verdicts = bench.all(vec![raise(1, ENGINE_VERSION + 1), raise(1, 1), raise(2, 0)]);
+    let verdicts = bench.all(vec![raise(1, HIGHEST_ENGINE_VERSION + 1), raise(1, 1), raise(2, 0)]);
     assert_eq!(verdicts, [VERSION, counted(2), counted(3)]);
     assert_eq!(bench.engine.version(), 1);
     let older = Entry { engine: 0, effects: vec![raise(3, 1)], ..Entry::default() };

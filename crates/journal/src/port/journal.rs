@@ -359,8 +359,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
-    /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment,
-    /// or, before engine version 6, if nothing is forgotten after that offset.
+    /// Examines the sealed segment of the history that follows the offset `after`. None if there is no such segment.
     ///
     /// The caller commits the records of the result. Each node then rewrites the segment without its forgotten events,
     /// and without the answers that no retry can ask for.
@@ -372,7 +371,7 @@ pub trait Journal: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    /// As [`plan_compaction`](Self::plan_compaction). From engine version 6 on, the segment also loses the overwritten
+    /// As [`plan_compaction`](Self::plan_compaction). The segment also loses the overwritten
     /// writes and the old answers that `readers` do not need.
     ///
     /// # Errors

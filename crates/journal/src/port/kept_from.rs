@@ -8,8 +8,7 @@ pub(crate) const FORGOTTEN: &str = "catga.forgotten/";
 /// The first event of a stream that is kept. The events before it are forgotten.
 ///
 /// The mark is a record. From the effect that writes it on, no read of a [`Journal`](crate::Journal) returns the
-/// forgotten events. Write a mark only while [`FORGETS_EVENTS`](catga_engine::FORGETS_EVENTS) or a later engine
-/// version is active, and never lower or delete one: a [compaction](crate::Journal::plan_compaction) may have removed
+/// forgotten events. Never lower or delete a mark: a [compaction](crate::Journal::plan_compaction) may have removed
 /// the events.
 ///
 /// ```

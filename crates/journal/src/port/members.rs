@@ -3,7 +3,7 @@
 use std::fmt;
 
 use catga_core::{Fault, NodeName};
-use catga_engine::FIRST_ENGINE_VERSION;
+use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION;
 
 /// One member of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct MemberStatus {
 impl MemberStatus {
     /// A voter called `name` without a known endpoint.
     pub fn new(name: NodeName, state: MemberState, is_leader: bool) -> Self {
-        let engine_version = FIRST_ENGINE_VERSION;
+        let engine_version = OLDEST_WRITTEN_ENGINE_VERSION;
         Self { name, endpoint: None, state, is_leader, has_vote: true, engine_version }
     }
 

@@ -12,7 +12,7 @@ pub struct EngineVersions {
 }
 
 impl EngineVersions {
-    /// The version that every build supports.
+    /// The version of a journal that no node has raised yet.
     pub const FIRST: u32 = FIRST_ENGINE_VERSION;
 
     /// The versions of a node that applies `active` and supports `supported`.

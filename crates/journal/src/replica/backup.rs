@@ -198,7 +198,6 @@ impl BackupSource {
                         node: shared.node.clone(),
                         begun,
                         at: Timestamp::from_millis(self.host.wall_ms()),
-                        engine_version: shared.engine_version(),
                         bookmark: log.bookmark(newest.index)?,
                         // The copy of a corrupt record fails, and is repeated after its repair.
                         stamp: reads::stamp(&shared, newest.offset()).unwrap_or_default(),

@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
-use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES};
+use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES, OLDEST_WRITTEN_ENGINE_VERSION};
 use catga_host::{BoxFuture, Host};
 use tokio::sync::{mpsc, oneshot};
 
@@ -262,7 +262,8 @@ impl Batcher {
         let is_leading = self.is_leading();
         let stamp = self.shared.clock.stamp(is_leading);
         let mut entry = Entry {
-            engine: self.shared.engine_version(),
+            // The entry that opens a session comes before the one that raises the journal.
+            engine: self.shared.engine_version().max(OLDEST_WRITTEN_ENGINE_VERSION),
             elapsed_ms: stamp.elapsed_ms,
             wall: stamp.wall,
             effects: Vec::with_capacity(count),

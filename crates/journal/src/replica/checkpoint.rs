@@ -14,7 +14,6 @@ use super::shared::ReplicaShared;
 use super::state::ReplicaState;
 use super::{faults, summarizer};
 use crate::observed;
-use crate::storage::archive::Form;
 use crate::storage::checkpoint::{DurableState, Manifest, storage_fault};
 use crate::storage::heads::{Memtable, is_expired_key, stream_head};
 use crate::storage::history::History;
@@ -175,7 +174,7 @@ async fn write_layers(
         let below = move |stream: &StreamName| last_offset_below(&layers[..depth], durable, stream);
         history.records(below)
     });
-    let archive = durable.archive.append(records, Form::of_engine(job.engine.version())).await?;
+    let archive = durable.archive.append(records).await?;
     let changes =
         Memtable::merge(&layers.iter().map(|(_, memtable)| &**memtable).collect::<Vec<_>>());
     let time_ms = job.engine.time_ms();

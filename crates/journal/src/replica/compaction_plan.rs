@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{Condition, Fault, FaultCode, Offset};
-use catga_engine::{COMPACT_STORAGE, FORGETS_EVENTS, RecordWrite};
+use catga_engine::RecordWrite;
 use catga_host::BoxFuture;
 
 use self::rules::RemovalRules;
@@ -18,7 +18,7 @@ use super::leftover_callers::CallerTimes;
 use super::shared::ReplicaShared;
 use crate::storage::archive::SealedSegment;
 use crate::storage::checkpoint::{DurableState, decode};
-use crate::storage::compaction::{CompactionRequest, Fate, PlanWriter};
+use crate::storage::compaction::{CompactionRequest, PlanWriter};
 use crate::storage::rolling_hash::extend_hash;
 use crate::{Compaction, HistoryReaders};
 
@@ -41,17 +41,11 @@ pub(super) fn plan(
     readers: HistoryReaders,
 ) -> BoxFuture<'_, Result<Option<Compaction>, Fault>> {
     Box::pin(async move {
-        let sealed = shared.read(|state| {
-            let engine = &state.engine;
-            let has_marks =
-                engine.version() >= FORGETS_EVENTS && after < engine.state().forgotten_upto();
-            let may_shrink = has_marks || engine.version() >= COMPACT_STORAGE;
-            state.durable.as_ref().filter(|_| may_shrink)?.archive.sealed_with(after.0 + 1)
-        })?;
+        let sealed =
+            shared.read(|state| state.durable.as_ref()?.archive.sealed_with(after.0 + 1))?;
         let Some(sealed) = sealed else { return Ok(None) };
         behind(shared, "compaction-plan", move |shared, disk| {
             Box::pin(async move {
-                // In this order, no segment has had a plan of a later engine version than the rules.
                 let durable = shared.durable()?;
                 let rules = RemovalRules::new(shared, readers)?;
                 Planner { shared, disk, durable, rules }.examine(sealed.first)
@@ -110,8 +104,7 @@ impl Planner<'_> {
     /// The adjacent segments from the offset `next` on that compactions have made smaller.
     fn mergeable_from(&self, mut next: u64) -> Result<Vec<SealedSegment>, Fault> {
         let mut adjacent = Vec::new();
-        while self.rules.has_writes
-            && adjacent.len() < merging::SOURCES_MAX
+        while adjacent.len() < merging::SOURCES_MAX
             && let Some(sealed) = self.durable.archive.sealed_with(next)
             && sealed.generation > 0
             && self.is_current(&sealed)?
@@ -160,9 +153,7 @@ impl Planner<'_> {
             let (length, mut record) = (bytes.len(), decode(offset, bytes)?);
             let removal = self.rules.removal(offset, &record)?;
             all += length;
-            // Before engine version 6, old answers alone do not count.
-            let counts = self.rules.has_writes || removal.events.contains(&Fate::Removed);
-            if counts && record.remove(offset, &removal) {
+            if record.remove(offset, &removal) {
                 freed += length.saturating_sub(record.encode().len());
             }
         }
@@ -174,7 +165,7 @@ impl Planner<'_> {
         let failed =
             |error: std::io::Error| Fault::internal(format!("cannot compress a plan: {error}"));
         let (first, last) = (sources[0].first, sources[sources.len() - 1].last);
-        let mut plan = PlanWriter::new(self.rules.has_writes).map_err(failed)?;
+        let mut plan = PlanWriter::new().map_err(failed)?;
         let (mut hash, mut callers) = (0, CallerTimes::default());
         for next in self.durable.archive.records_of(&SealedSegment { last, ..sources[0] }) {
             self.disk.check_open()?;
@@ -187,7 +178,7 @@ impl Planner<'_> {
             let compacted = if is_changed { record.encode() } else { bytes };
             hash = extend_hash(hash, &compacted);
         }
-        let callers_due_ms = self.rules.has_writes.then(|| callers.due_ms());
+        let callers_due_ms = Some(callers.due_ms());
         let request = CompactionRequest { first, last, hash, callers_due_ms };
         Ok((request, plan.finish().map_err(failed)?))
     }

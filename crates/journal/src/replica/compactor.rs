@@ -7,8 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset};
-use catga_engine::COMPACT_STORAGE;
+use catga_core::{Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 
 use super::background::behind;
@@ -17,7 +16,7 @@ use super::dyn_log::DynLog;
 use super::reads;
 use super::shared::ReplicaShared;
 use crate::observed::Probe;
-use crate::storage::archive::{Form, RewrittenSegment, SealedSegment, SegmentName};
+use crate::storage::archive::{RewrittenSegment, SealedSegment, SegmentName};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::compaction::{CompactionRequest, Fate, PlanReader, REQUESTS};
 use crate::storage::record::Record;
@@ -101,11 +100,6 @@ async fn round(
     shared: &Arc<ReplicaShared>,
     disk: &ReplicaDisk,
 ) -> Result<Round, Fault> {
-    let (version, forgotten_upto) =
-        shared.read(|state| (state.engine.version(), state.engine.state().forgotten_upto()))?;
-    if version < COMPACT_STORAGE && forgotten_upto == Offset::ZERO {
-        return Ok(Round::Done);
-    }
     let due = due_requests(shared)?;
     let (mut rewrote, mut failure) = (0, None);
     // On Raft, a checkpoint needs a new entry. No segment is rewritten until the earlier rewrites are checkpointed, to
@@ -224,8 +218,7 @@ async fn compact(
         Ok(if record.remove(offset, &removal) { record.encode() } else { bytes })
     });
     let name = SegmentName { first: request.first, generation };
-    let form = Form::of_engine(shared.engine_version());
-    let rewritten = archive.rewrite(name, records, form).await.map_err(storage_fault)?;
+    let rewritten = archive.rewrite(name, records).await.map_err(storage_fault)?;
     let replaced = async {
         disk.check_open()?;
         if rewritten.sealed.hash != request.hash {

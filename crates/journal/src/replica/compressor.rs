@@ -1,21 +1,21 @@
-//! Compresses the sealed segments that checkpoints have not: those of earlier engine versions, and those that were
+//! Compresses the sealed segments that checkpoints have not: those from before engine version 6, and those that were
 //! filled in small steps. That changes no record, so it needs no plan and no checkpoint.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
-use catga_host::{Backoff, timeout};
+use catga_host::Backoff;
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
 use super::shared::ReplicaShared;
 use crate::observed::Probe;
-use crate::storage::archive::{Form, RewrittenSegment, SealedSegment};
+use crate::storage::archive::{RewrittenSegment, SealedSegment};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::segment::AtPath;
 
-/// The time between two looks at the engine version, or at a transfer that keeps files from being replaced.
+/// The time between two looks at a transfer that keeps files from being replaced.
 const WAIT: Duration = Duration::from_secs(10);
 
 /// The pauses after failures, such as on a full disk.
@@ -29,9 +29,6 @@ const PAUSE_FACTOR: u32 = 2;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    while Form::of_engine(shared.engine_version()) == Form::Plain {
-        _ = timeout(&*disk.host, WAIT, disk.segments_changed.notified()).await;
-    }
     let (mut done, mut copies, mut failures) = (0, 0, 0_u32);
     while shared.check_running().is_ok() {
         let status = disk.status();
@@ -146,7 +143,7 @@ pub(super) async fn trim_tail(shared: &ReplicaShared, disk: &ReplicaDisk) -> Res
     let current = shared.durable()?;
     if current.archive.ends_within_block() {
         disk.checkpoints.remove_rejected().await.map_err(storage_fault)?;
-        let trimmed = Box::pin(current.archive.append(std::iter::empty(), Form::Blocks));
+        let trimmed = Box::pin(current.archive.append(std::iter::empty()));
         let archive = trimmed.await.map_err(storage_fault)?;
         disk.lengths_changed(&archive);
         shared.write()?.durable = Some(DurableState::new(archive, current.index));

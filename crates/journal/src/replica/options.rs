@@ -20,8 +20,8 @@ pub struct ReplicaOptions {
     pub incarnation: Option<u64>,
     /// The limits of the engine's memory; the same on all nodes of the journal.
     pub limits: Limits,
-    /// The newest engine version that this node supports. A lower one than the build's simulates an
-    /// older build.
+    /// The newest engine version that this node supports. A lower one than the build's delays
+    /// an activation. It must be at least the oldest version that this build writes.
     pub engine_version_max: u32,
     /// The capacity of the queue of pending commits.
     pub queue_capacity: usize,

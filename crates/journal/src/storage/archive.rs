@@ -47,7 +47,8 @@ use crate::storage::segment::{FrameKind, SegmentError};
 pub(crate) use self::backward_reader::BackwardReader;
 pub(crate) use self::corrupt_segments::CorruptSegments;
 pub(crate) use self::manifest::{ArchiveManifest, TailState};
-pub(crate) use self::record_writer::Form;
+#[cfg(test)]
+pub(crate) use self::record_writer::WRITES_PLAIN;
 pub(crate) use self::records::{continues_tail, read_segment};
 pub(crate) use self::rewrite::RewrittenSegment;
 pub(crate) use self::sealed::SealedSegment;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{FaultCode, Offset, SessionId};
-use catga_engine::{Directive, ENGINE_VERSION, Effect};
+use catga_engine::Effect;
 use catga_host::{Files, Host, Open};
 use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{Call, CrashStates, Fault, Lost, SimDisk};
@@ -94,12 +94,6 @@ impl Fixture {
         let mut effect = self.next_effect();
         effect.events[0].payload = noise(&mut self.random, bytes).into();
         self.count(effect).await;
-    }
-
-    /// Directories get lists of pieces from here on.
-    async fn raise_engine(&mut self) {
-        let directive = Some(Directive::RaiseEngine { to: ENGINE_VERSION });
-        self.count(Effect { directive, events: Vec::new(), ..self.next_effect() }).await;
     }
 
     /// Its id is above those of random effects.

@@ -11,8 +11,11 @@ use futures_util::future::join;
 use super::compaction::{MINUTE, assert_verifies, catch_up, history, transfer};
 use super::model::{Model, machine, on_disk, open};
 use crate::conformance::read_all;
+use crate::storage::archive::WRITES_PLAIN;
 use crate::storage::segment::decompressed;
-use crate::{Backups, DiskOptions, Journal, LogSnapshot, PieceOffset, ReplicaOptions, Which};
+use crate::{
+    Backups, DiskOptions, Journal, LogSnapshot, Outgoing, PieceOffset, ReplicaOptions, Which,
+};
 
 const FIRST: &str = "/data/history/0000000000000001.history";
 
@@ -21,18 +24,24 @@ fn with_peers(host: &Arc<VirtualHost>) -> ReplicaOptions {
     ReplicaOptions { disk: options.disk.map(DiskOptions::with_repair), ..options }
 }
 
-/// A journal without blocks, and its older checkpoint, which ends within the first segment.
-async fn former(host: &Arc<VirtualHost>) -> (Model, LogSnapshot) {
-    let mut model = Model::of_first_version(open(host, with_peers(host)).await, 1).await;
-    model.append(8).await;
+/// An open transfer, which keeps the compressor from replacing files.
+type Transfer = Box<dyn Outgoing>;
+
+/// A journal without blocks, a transfer that keeps it so, and its older checkpoint, which ends within the first segment.
+async fn former(host: &Arc<VirtualHost>) -> (Model, Transfer, LogSnapshot) {
+    WRITES_PLAIN.set(true);
+    let mut model = Model::new(open(host, with_peers(host)).await, 1).await;
+    model.append(7).await;
     let older = model.journal.log().checkpoint().await.expect("a checkpoint");
+    let open_transfer = model.journal.log().pieces().open(&older).expect("its pieces");
     model.append(50).await;
     model.checkpoint().await;
-    (model, older)
+    WRITES_PLAIN.set(false);
+    (model, open_transfer, older)
 }
 
-async fn upgrade(host: &VirtualHost, model: &mut Model) {
-    model.raise_engine().await;
+async fn let_compress(host: &VirtualHost, open_transfer: Transfer) {
+    drop(open_transfer);
     host.advance(MINUTE).await;
 }
 
@@ -52,16 +61,12 @@ fn corrupt_newest_checkpoint(host: &VirtualHost) {
 }
 
 #[test]
-fn an_idle_node_compresses_once_the_version_is_active_and_no_transfer_is_open() {
+fn an_idle_node_compresses_once_no_transfer_is_open() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let (mut model, older) = former(&host).await;
+        let (model, open_transfer, _) = former(&host).await;
         host.advance(MINUTE).await;
         assert!(!compressed(&host).contains(&true));
-        let outgoing = model.journal.log().pieces().open(&older).expect("its pieces");
-        upgrade(&host, &mut model).await;
-        assert!(!compressed(&host).contains(&true));
-        drop(outgoing);
-        host.advance(MINUTE).await;
+        let_compress(&host, open_transfer).await;
         assert!(!compressed(&host).contains(&false));
         model.check(&*model.journal).await;
         assert_verifies(&host);
@@ -79,9 +84,9 @@ fn an_idle_node_compresses_once_the_version_is_active_and_no_transfer_is_open() 
 #[test]
 fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let (mut model, _) = former(&host).await;
+        let (model, open_transfer, _) = former(&host).await;
         host.disk().fail(Fault::of(Call::Write).every().error(std::io::ErrorKind::StorageFull));
-        upgrade(&host, &mut model).await;
+        let_compress(&host, open_transfer).await;
         assert!(!compressed(&host).contains(&true));
         model.check(&*model.journal).await;
         host.disk().heal();
@@ -94,10 +99,10 @@ fn a_full_disk_delays_the_compression_and_a_corrupt_segment_only_its_own() {
 #[test]
 fn a_lasting_failure_degrades_the_replica_until_the_compression_succeeds() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let (mut model, _) = former(&host).await;
+        let (model, open_transfer, _) = former(&host).await;
         let writes = Fault::of(Call::Write).every().os_error(13);
         host.disk().fail(writes.on(|path| path.starts_with("/data/history")));
-        upgrade(&host, &mut model).await;
+        let_compress(&host, open_transfer).await;
         host.advance(10 * MINUTE).await;
         let why = model.journal.degraded().unwrap_or_default();
         assert!(why.contains("cannot compress the history") && why.contains("error 13"), "{why}");
@@ -111,11 +116,14 @@ fn a_lasting_failure_degrades_the_replica_until_the_compression_succeeds() {
 #[test]
 fn snapshots_pass_between_nodes_with_different_forms() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let ((mut model, older), hosts) = (former(&host).await, [machine(2), machine(3)]);
+        let (mut model, open_transfer, older) = former(&host).await;
+        let hosts = [machine(2), machine(3)];
         let with_plain = open(&hosts[0], on_disk(&hosts[0])).await;
         catch_up(&model.journal, &with_plain);
+        WRITES_PLAIN.set(true);
         with_plain.log().checkpoint().await.expect("a checkpoint");
-        upgrade(&host, &mut model).await;
+        WRITES_PLAIN.set(false);
+        let_compress(&host, open_transfer).await;
 
         // The tail of the older checkpoint is a part of a block by now.
         let new = open(&hosts[1], on_disk(&hosts[1])).await;
@@ -146,8 +154,9 @@ fn snapshots_pass_between_nodes_with_different_forms() {
 fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
     for entries in [8, 40] {
         catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-            let ((mut model, _), other) = (former(&host).await, machine(2));
-            upgrade(&host, &mut model).await;
+            let (model, open_transfer, _) = former(&host).await;
+            let other = machine(2);
+            let_compress(&host, open_transfer).await;
             let follower = open(&other, with_peers(&other)).await;
             follower.log().apply(&model.journal.log().delivered()[..entries]).expect("applied");
             follower.log().checkpoint().await.expect("a checkpoint");
@@ -176,8 +185,8 @@ fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
 #[test]
 fn a_checkpoint_that_reads_a_corrupt_tail_waits_for_the_copy_of_a_peer() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let (mut model, _) = former(&host).await;
-        upgrade(&host, &mut model).await;
+        let (model, open_transfer, _) = former(&host).await;
+        let_compress(&host, open_transfer).await;
         let other = machine(2);
         let follower = open(&other, with_peers(&other)).await;
         follower.log().apply(&model.journal.log().delivered()[..8]).expect("applied");
@@ -209,7 +218,7 @@ fn a_checkpoint_that_reads_a_corrupt_tail_waits_for_the_copy_of_a_peer() {
 fn a_transfer_that_misses_a_segment_starts_its_repair() {
     for is_sealed in [false, true] {
         catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-            let (model, _) = former(&host).await;
+            let (model, _open_transfer, _) = former(&host).await;
             let log = model.journal.log();
             let snapshot = log.checkpoint().await.expect("a checkpoint");
             let tail = format!("/data/history/{}", history(&host).pop().expect("a tail"));
@@ -228,9 +237,9 @@ fn a_power_failure_loses_nothing_in_a_compression_or_after_a_fallback_into_a_blo
     for falls_back in [false, true] {
         let (recording, entries, events) =
             catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-                let (mut model, _) = former(&host).await;
+                let (model, open_transfer, _) = former(&host).await;
                 host.disk().record();
-                upgrade(&host, &mut model).await;
+                let_compress(&host, open_transfer).await;
                 if falls_back {
                     host.crash().await;
                     corrupt_newest_checkpoint(&host);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use catga_core::{MessageId, Offset, SessionId};
-use catga_engine::{Effect, IdempotencyKey, InvalidEffect, Lookup, Verdict};
+use catga_engine::{Effect, Entry, IdempotencyKey, InvalidEffect, KEYS_IN_STATE, Lookup, Verdict};
 use catga_host::{Host, Open};
 use catga_virtual_host::VirtualHost;
 
@@ -39,9 +39,11 @@ async fn commit(model: &mut Model, name: &str, retention_ms: u64) -> Offset {
 #[test]
 fn each_key_is_remembered_for_its_time_also_when_the_index_is_rebuilt() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let mut model = Model::of_first_version(open(&host, on_disk(&host)).await, 1).await;
-        let former = commit(&mut model, "former", 7 * DAY_MS).await;
-        model.raise_engine().await;
+        let mut model = Model::new(open(&host, on_disk(&host)).await, 1).await;
+        let effects = vec![keyed(&mut model, "former", 7 * DAY_MS)];
+        let stored = Entry { engine: KEYS_IN_STATE - 1, effects, ..Entry::default() };
+        model.journal.log().deliver(stored.encode()).expect("applied");
+        let former = model.journal.applied().get();
         let day = commit(&mut model, "day", 0).await;
         let week = commit(&mut model, "week", 7 * DAY_MS).await;
         assert_eq!(

@@ -50,21 +50,14 @@ pub(super) struct Model {
 impl Model {
     /// A new journal with the newest engine version.
     pub(super) async fn new(journal: Scripted, seed: u64) -> Self {
-        let mut this = Self::of_first_version(journal, seed).await;
-        this.raise_engine().await;
-        this
-    }
-
-    pub(super) async fn of_first_version(journal: Scripted, seed: u64) -> Self {
         open_session(&*journal, 1).await.expect("a session");
         let readers = HistoryReaders { label: |_| None, needs_answer: |_| false };
-        Self { journal, readers, random: Random::new(seed), events: Vec::new(), sequence: 0 }
-    }
-
-    pub(super) async fn raise_engine(&mut self) {
+        let mut this =
+            Self { journal, readers, random: Random::new(seed), events: Vec::new(), sequence: 0 };
         let directive = Some(Directive::RaiseEngine { to: ENGINE_VERSION });
-        let effect = Effect { directive, ..self.effect() };
-        self.commit(effect).await;
+        let effect = Effect { directive, ..this.effect() };
+        this.commit(effect).await;
+        this
     }
 
     /// An effect with an answer and no events.

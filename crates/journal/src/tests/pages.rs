@@ -104,7 +104,7 @@ fn each_page_of_a_long_stream_passes_few_events() {
             before = journal.stream_page_before(&stream, before, 50).await.unwrap().upto;
             most = most.max(reads() - start);
         }
-        assert!((3..20).contains(&most), "a page back took {most} reads");
+        assert!((1..20).contains(&most), "a page back took {most} reads");
     });
 }
 

@@ -75,7 +75,7 @@ pub(crate) struct Parameters {
 /// Returns the keyword `name`; none if it is unknown.
 pub(super) fn keyword(name: &str) -> Option<&'static str> {
     let name = match name {
-        // The driver's name, which earlier releases have taken.
+        // The name of tokio-postgres.
         "keepalives_retries" => "keepalives_count",
         // The names of sqlx.
         "ssl-mode" => "sslmode",

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use catga_core::NodeName;
 use catga_tape::{Address, InstanceId, StoreError};
-use parking_lot::Mutex;
 use tokio::net::{UdpSocket, lookup_host};
 use tokio_postgres::types::Type;
 
-use self::origin::{COUNT_MASK, Origin, UnmarkedRows};
+use self::origin::COUNT_MASK;
 use super::connections::Connections;
 use super::names::Names;
 use super::tape::DURABLE;
@@ -45,8 +44,6 @@ const NOT_DURABLE: &str = "(select set_config('synchronous_commit', 'off', true)
 /// ```
 pub struct Registry {
     connections: Arc<Connections>,
-    /// Never locked across an await.
-    unmarked: Mutex<UnmarkedRows>,
 }
 
 /// A process in a [`Registry`].
@@ -76,7 +73,7 @@ impl Registry {
 
     pub(crate) fn new(server: Arc<Server>, app: &str) -> Result<Self, StoreError> {
         let connections = Connections::new(server, Names::new(app)?, CONNECTIONS_MAX);
-        Ok(Self { connections, unmarked: Mutex::default() })
+        Ok(Self { connections })
     }
 
     /// Creates the tables unless they exist, and returns the secret. The first call stores `candidate` as the secret.
@@ -191,9 +188,9 @@ impl Registry {
             "select name, life, endpoint, renewals, {mark}, extract(epoch from expires_at - now())::float8
              from {table} where expires_at >= now() order by expires_at desc limit {max}"
         );
-        let rows = self.connections.run(|client| {
+        let listing = self.connections.run(|client| {
             Box::pin(async move {
-                let mut rows = Vec::new();
+                let mut listing = Listing { registrations: Vec::new(), unproven: 0 };
                 for row in client.query_typed(&sql, &[]).await? {
                     let name = NodeName::new(row.try_get::<_, &str>(0)?);
                     let life = InstanceId(row.try_get::<_, i64>(1)? as u64);
@@ -205,15 +202,17 @@ impl Registry {
                         renewals: (marked_count & COUNT_MASK) as u64,
                         expires_in: expires_in.unwrap_or_default(),
                     };
-                    rows.push((registration, Origin::of(marked_count, row.try_get(4)?)));
+                    let own_mark: i64 = row.try_get(4)?;
+                    if marked_count & !COUNT_MASK == own_mark {
+                        listing.registrations.push(registration);
+                    } else {
+                        listing.unproven += 1;
+                    }
                 }
-                Ok(rows)
+                Ok(listing)
             })
         });
-        let rows = rows.await?;
-        let all = rows.len();
-        let registrations = self.unmarked.lock().keep_proven(rows);
-        Ok(Listing { unproven: all - registrations.len(), registrations })
+        listing.await
     }
 
     /// The local address on the route to the server; IPv4 unless `may_be_v6`. None if there is no route, as with a

@@ -1,9 +1,7 @@
 //! [`NodeContext`], the state that all parts of a node share: the host, the journal, the limits and the peers.
 //!
 //! The file also has small reads of the journal that many parts need, such as "does this node lead?" and "what is the
-//! confirmed head?". The child module [`engine`] says which features the active engine version allows.
-
-mod engine;
+//! confirmed head?".
 
 use std::future::pending;
 use std::sync::Arc;
@@ -17,7 +15,6 @@ use catga_host::{Backoff, Deadlines, Host, timeout};
 use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
 use catga_telemetry::NodeTracer;
 
-pub(crate) use self::engine::Feature;
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
@@ -39,6 +36,8 @@ pub(crate) struct NodeContext {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
+    /// The salt for the ids of sagas, if the settings choose one in place of the journal's.
+    pub(crate) saga_id_salt: Option<u64>,
     /// Puts time limits on futures, with one timer for all of them.
     pub(crate) deadlines: Arc<Deadlines>,
     /// Sends requests to the other nodes of the cluster. `None` if the node is a single process.
@@ -69,6 +68,16 @@ pub(crate) struct NodeContext {
 }
 
 impl NodeContext {
+    /// Fails if the journal has no clock, which the scheduler needs.
+    pub(crate) fn check_jobs(&self) -> Result<(), Fault> {
+        if self.journal.time_ms().is_none() {
+            return Err(Fault::internal(
+                "the journal of this backend supports no sends, schedules and sagas",
+            ));
+        }
+        Ok(())
+    }
+
     /// True if commands run on this node, because the node leads or has no peers.
     pub(crate) fn runs_here(&self) -> bool {
         self.peers.is_none() || self.leads()

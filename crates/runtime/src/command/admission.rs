@@ -53,7 +53,6 @@ pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
 use self::backlog::{Backlog, BacklogEntry};
 use self::call_context::{idempotency_key, report_empty_key};
 use self::in_flight::{CommandIdentity, InFlightCommands};
-use self::key_retention::admit_key_retention;
 pub use self::key_retention::check_key_retention;
 pub(crate) use self::key_retention::key_retention_ms;
 pub(crate) use self::lookup::CommandLookup;
@@ -160,8 +159,8 @@ impl Admission {
             ));
         }
         if let Some(retention) = context.key_retention {
-            let remaining = context.deadline.unwrap_or(limits.deadline);
-            Box::pin(admit_key_retention(&self.node, name, retention, remaining)).await?;
+            key_retention::check_key_retention(retention)
+                .map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
         }
 
         let key = idempotency_key(name, context);

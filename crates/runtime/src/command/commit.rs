@@ -23,7 +23,7 @@ use catga_journal::{Committed, Pending, Role};
 
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
-use crate::base::context::{Feature, NodeContext};
+use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::metadata;
 use crate::command::admission::{AdmittedCommand, key_retention_ms};
@@ -31,9 +31,6 @@ use crate::command::faults::{in_doubt, too_late};
 use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
 use crate::command::releases::Releases;
-
-/// The first engine version that records a command's digest: a payload hash that ignores the order of sets and maps.
-const DIGESTS: u32 = 3;
 
 /// If the call is a send or a step of another application, makes `effect` name that job and its caller.
 pub(crate) fn add_receipt(context: &Context, effect: &mut Effect) {
@@ -114,7 +111,7 @@ impl Committer {
         // For the command of a job, record the digest even if the program has personal data. Among jobs, only an inbox
         // message has a digest. Its idempotency key already keeps a hash of the message, so the digest reveals nothing
         // more.
-        if self.records_digests() || (command.joined.is_some() && self.node.has(Feature::Jobs)) {
+        if self.records_digests() || command.joined.is_some() {
             effect.digest = hashes.digest;
         }
 
@@ -123,7 +120,6 @@ impl Committer {
         effect.events = events;
         effect.conditions = conditions;
         effect.metadata = metadata(context);
-        self.node.check_metadata(&effect);
         effect
     }
 
@@ -183,12 +179,10 @@ impl Committer {
     /// True if effects carry the digest of their command, by which a retry is recognized even if its sets and maps are
     /// in another order.
     ///
-    /// All members must record identical data, so a cluster records digests only once all members can. A program with
-    /// personal data records none: the history keeps a digest forever, so a name could be found by brute force after
-    /// the person was erased.
+    /// A program with personal data records none: the history keeps a digest forever, so a name could be found by brute
+    /// force after the person was erased.
     pub(crate) fn records_digests(&self) -> bool {
         !self.has_personal_data
-            && (self.node.peers.is_none() || self.node.journal.engine().active >= DIGESTS)
     }
 
     /// Makes a new id for an attempt at `message`.

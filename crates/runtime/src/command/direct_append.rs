@@ -19,7 +19,7 @@ use super::faults::{in_doubt, too_late};
 use super::leases::held_condition;
 use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
-use crate::base::context::{Feature, NodeContext, last_event};
+use crate::base::context::{NodeContext, last_event};
 
 /// Stands in for the command name, which a direct append lacks. For example, it scopes the append's idempotency key.
 const COMMAND_NAME: &str = "catga.append";
@@ -185,7 +185,6 @@ impl DirectAppend {
     ) -> Result<Offset, Fault> {
         let node = &commands.node;
         let stream = &self.events[0].stream;
-        node.wait_for(Feature::Jobs, call.until).await;
         node.check_jobs()?;
         for event in &self.events {
             commands.gate.admit_published(event).await?;

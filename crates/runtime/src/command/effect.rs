@@ -58,7 +58,7 @@ pub(crate) async fn from_tx<A: Author>(
         tx.with_staged(|staged| rule.admit_staged(staged)).map_err(A::not_admitted)?;
     }
 
-    author.wait_for_upgrades(tx).await?;
+    author.admit_tx(tx).await?;
 
     // Replaced sends: a named send takes the place of the waiting send of that name. Look up the old send's cause (the
     // event or command that has led to it), which the new send records.
@@ -114,7 +114,7 @@ pub(crate) async fn from_tx<A: Author>(
 
     // Boundaries: the records for the streams that end or begin again.
     if !staged.boundaries.is_empty() {
-        rules::join(boundary_writes(commands, &staged.boundaries)?, &mut writes);
+        rules::join(boundary_writes(commands, &staged.boundaries), &mut writes);
     }
 
     // Sends: the records that add and remove them.

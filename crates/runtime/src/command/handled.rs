@@ -11,7 +11,7 @@ use catga_core::StreamName;
 use catga_engine::{Effect, RecordWrite};
 use futures_util::FutureExt;
 
-use crate::base::context::{Feature, NodeContext};
+use crate::base::context::NodeContext;
 
 /// The key of the record which says that `command` has had an effect in this journal.
 pub(crate) fn key(command: &str) -> StreamName {
@@ -41,12 +41,9 @@ impl HandledMark {
         // A journal with a local replica reads a record without waiting, so one poll is enough.
         match node.journal.record(&key).now_or_never() {
             // Add the record, but leave `is_settled` false: this effect may fail to commit.
-            Some(Ok(None)) if node.has(Feature::Jobs) => {
+            Some(Ok(None)) => {
                 effect.records.push(RecordWrite { key, value: Some(Bytes::new()) });
             }
-            // The cluster's engine version does not support jobs yet, and the record must wait until it does. A later
-            // command tries again.
-            Some(Ok(None)) => {}
             // The record exists, or the journal cannot read it at once.
             _ => self.is_settled.store(true, Ordering::Relaxed),
         }

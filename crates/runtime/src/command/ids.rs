@@ -14,13 +14,16 @@
 //! | closed | another process has the name of this node | superseded, which is final |
 //!
 //! [`session`] generates the sequence numbers, and tracks which ids may still be retried.
+//!
+//! Every effect needs an id. So [`engine_floor`] raises the journal's engine version before the node uses a session.
 
+mod engine_floor;
 pub(crate) mod session;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, MessageId};
+use catga_core::{Fault, FaultCode, MessageId, SessionId};
 use catga_engine::Lookup;
 use catga_host::timeout;
 use tokio::sync::SetOnce;
@@ -28,6 +31,7 @@ use tokio::sync::SetOnce;
 use self::session::{Session, SessionAcks};
 use crate::base::context::NodeContext;
 use crate::command::forward::{Forwarder, catch_up, open_session};
+use crate::command::secrets::Secrets;
 
 /// The pause after a failed attempt to open a session.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -42,6 +46,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct MessageIds {
     node: Arc<NodeContext>,
     forwarder: Arc<Forwarder>,
+    secrets: Arc<Secrets>,
     session: Session,
     /// Set once another process has taken the name of this node. New commands then fail with this fault.
     pub(crate) superseded: SetOnce<Fault>,
@@ -65,23 +70,18 @@ impl MessageIds {
     pub(super) async fn open(
         node: Arc<NodeContext>,
         forwarder: Arc<Forwarder>,
+        secrets: Arc<Secrets>,
     ) -> Result<Self, Fault> {
-        let host = &*node.host;
-        let journal = &*node.journal;
-        let wait = node.limits.start_wait;
-
-        let opened =
-            open_session(host, journal, &node.name, forwarder.forward_context(), wait).await;
-        let session = match opened {
+        let session = match open_usable_session(&node, &forwarder, &secrets).await {
             Ok(session) => Session::new(session),
             Err(fault) if fault.code() == FaultCode::StorageFull => {
-                catch_up(host, journal, wait).await?;
+                catch_up(&*node.host, &*node.journal, node.limits.start_wait).await?;
                 tracing::warn!(node = %node.name, %fault, "the journal is full: this node serves only reads until there is room");
                 Session::unopened()
             }
             Err(fault) => return Err(fault),
         };
-        Ok(Self { node, forwarder, session, superseded: SetOnce::new() })
+        Ok(Self { node, forwarder, secrets, session, superseded: SetOnce::new() })
     }
 
     /// Takes the id for a command that is called on this node: the `retried` id if there is one, or else a new id.
@@ -177,11 +177,7 @@ impl MessageIds {
                 );
             }
 
-            let host = &*self.node.host;
-            let journal = &*self.node.journal;
-            let name = &self.node.name;
-            let wait = self.node.limits.start_wait;
-            match open_session(host, journal, name, self.forwarder.forward_context(), wait).await {
+            match open_usable_session(&self.node, &self.forwarder, &self.secrets).await {
                 Ok(session) => self.session.replace(session),
                 Err(fault) => {
                     // The code that notices a full disk has already logged it.
@@ -189,7 +185,7 @@ impl MessageIds {
                         tracing::warn!(node = %self.node.name, %fault, "cannot open a session; trying again");
                     }
                     // The session stays closed, so the next round tries again.
-                    host.sleep(RETRY_AFTER).await;
+                    self.node.host.sleep(RETRY_AFTER).await;
                 }
             }
         }
@@ -205,6 +201,19 @@ impl MessageIds {
         tracing::error!(node = %self.node.name, "{message}");
         let _ = self.superseded.set(Fault::new(FaultCode::LogUnavailable, message));
     }
+}
+
+/// Opens a session, and returns it once the journal has an engine version that this build writes.
+async fn open_usable_session(
+    node: &NodeContext,
+    forwarder: &Forwarder,
+    secrets: &Secrets,
+) -> Result<SessionId, Fault> {
+    let context = forwarder.forward_context();
+    let wait = node.limits.start_wait;
+    let session = open_session(&*node.host, &*node.journal, &node.name, context, wait).await?;
+    Box::pin(engine_floor::raise(node, secrets, session)).await?;
+    Ok(session)
 }
 
 impl SessionGuard<'_> {

@@ -16,7 +16,6 @@ use super::commit::Writes;
 use super::faults::too_late;
 use super::streams::boundaries::has_begun;
 use super::streams::not_ended;
-use crate::base::context::Feature;
 
 impl Commands {
     /// Appends a published event to its stream, without an expected version. Fails if the aggregate could not fold the
@@ -65,11 +64,7 @@ impl Commands {
                 }
             }
 
-            // Require that the stream has not ended. Omit that condition while the cluster's engine version does not
-            // support jobs, since no stream can end before then.
-            let can_streams_end = self.node.has(Feature::Jobs);
-            let conditions = if can_streams_end { vec![not_ended(&stream)] } else { Vec::new() };
-            match self.append_if(event, Vec::new(), conditions).await {
+            match self.append_if(event, Vec::new(), vec![not_ended(&stream)]).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
                     Err(Fault::stream_ended(&stream))
                 }
@@ -162,7 +157,6 @@ impl Commands {
     pub(crate) async fn request_effect(&self, writes: Writes) -> Result<Offset, Fault> {
         let mut call =
             self.admission.admit("a request", &[], PayloadHashes::default(), &NO_CONTEXT).await?;
-        self.node.wait_for(Feature::Jobs, call.until).await;
         self.node.check_jobs()?;
         self.committer.append_writes(&mut call, writes, &NO_CONTEXT).await
     }

@@ -9,11 +9,10 @@
 use std::sync::OnceLock;
 
 use catga_core::{Fault, StreamName};
-use catga_host::Host;
-use catga_journal::Journal;
 
 use super::commit::Writes;
 use super::stored::{encode, read};
+use crate::base::context::NodeContext;
 
 /// The key of the record with the salt. A journal that was founded without this record has no salt.
 const KEY: &str = "catga.journal/saga-id-salt";
@@ -23,29 +22,24 @@ const KEY: &str = "catga.journal/saga-id-salt";
 pub(crate) struct SagaSalt(OnceLock<u64>);
 
 impl SagaSalt {
-    /// Uses `salt`, which comes from the node's settings, in place of the salt in the journal.
-    pub(crate) fn choose(&self, salt: u64) {
-        let _ = self.0.set(salt);
-    }
-
     /// The salt for a new saga. The record is read only once: by the time a saga can begin, the journal either has the
     /// record or will never get it.
-    pub(crate) async fn get(&self, journal: &dyn Journal) -> Result<u64, Fault> {
-        if let Some(salt) = self.0.get() {
-            return Ok(*salt);
+    pub(crate) async fn get(&self, node: &NodeContext) -> Result<u64, Fault> {
+        if let Some(salt) = node.saga_id_salt.or(self.0.get().copied()) {
+            return Ok(salt);
         }
-        let recorded = read(journal, &StreamName::from_stored(KEY)).await?;
+        let recorded = read(&*node.journal, &StreamName::from_stored(KEY)).await?;
         let salt = recorded.map_or(0, |(_offset, salt)| salt);
         Ok(*self.0.get_or_init(|| salt))
     }
 
     /// The writes that record the chosen salt, or else a random one. They do not commit if another leader has already
     /// recorded a salt.
-    pub(crate) fn writes(&self, host: &dyn Host) -> Writes {
+    pub(crate) fn writes(node: &NodeContext) -> Writes {
         let mut writes = Writes::default();
         let key = StreamName::from_stored(KEY);
         writes.require(key.clone(), None);
-        let salt = self.0.get().copied().unwrap_or_else(|| host.random());
+        let salt = node.saga_id_salt.unwrap_or_else(|| node.host.random());
         writes.put(key, encode(&salt));
         writes
     }

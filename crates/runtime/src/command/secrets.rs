@@ -8,7 +8,6 @@
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{Fault, HashKey, Offset, StreamName};
-use catga_engine::JOURNAL_SECRET;
 use catga_host::Host;
 use prost::Message;
 
@@ -63,20 +62,15 @@ impl Secrets {
     /// The secret key for hashing a command's payload. That hash tells a retry from a different command that reuses the
     /// idempotency key.
     ///
-    /// `None` while an older build may still run. That build hashes without a key, so it would mistake a retry for
-    /// another command.
+    /// `None` if the disk was too full to raise a journal from before engine version 7, which has no secret.
     pub(crate) async fn for_hashes(&self) -> Result<Option<HashKey>, Fault> {
-        if self.node.journal.engine().active < JOURNAL_SECRET {
-            return Ok(None);
-        }
         Ok(self.of_journal().await?.map(|secret| secret.key))
     }
 
-    /// The writes that record a random secret for the journal. They are empty if `engine_version` uses no secret, or if
-    /// the journal already has one.
-    pub(crate) async fn writes(&self, engine_version: u32) -> Result<Writes, Fault> {
+    /// The writes that record a random secret for the journal. They are empty if the journal already has one.
+    pub(crate) async fn writes(&self) -> Result<Writes, Fault> {
         let mut writes = Writes::default();
-        if engine_version >= JOURNAL_SECRET && self.of_journal().await?.is_none() {
+        if self.of_journal().await?.is_none() {
             let record = StreamName::from_stored(RECORD);
             // If another node has recorded a secret meanwhile, that one must stay.
             writes.require(record.clone(), None);

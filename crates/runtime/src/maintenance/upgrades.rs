@@ -7,13 +7,14 @@
 //!
 //! | journal | the version is activated | module |
 //! |---|---|---|
-//! | a new one | during the start, before the first command | [`new_journal`] |
 //! | that of a cluster | by the leader, as soon as all members support it | [`engine_upgrade`] |
 //! | that of a single node | after a day, which leaves time for a rollback | [`single_node_upgrade`] |
+//!
+//! The oldest version that this build writes needs neither task: a node raises the journal to it before it uses its
+//! session, in `command::ids`.
 //!
 //! The task of [`engine_upgrade`] also closes the *session* of a node that is no longer a member: the state that the
 //! engine keeps to recognize that node's repeated effects. The versions are listed at [`catga_engine::ENGINE_VERSION`].
 
 pub(crate) mod engine_upgrade;
-pub(crate) mod new_journal;
 pub(crate) mod single_node_upgrade;

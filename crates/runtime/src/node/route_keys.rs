@@ -20,7 +20,7 @@ use catga_host::timeout;
 use catga_journal::{Journal, RecordWatch};
 use tokio::sync::{Mutex, MutexGuard};
 
-use crate::base::context::{Feature, last_event};
+use crate::base::context::last_event;
 use crate::command::admission::call_context::idempotency_key;
 use crate::command::commit::Writes;
 use crate::sagas::SagaId;
@@ -164,10 +164,7 @@ impl RouteKeys {
         let mut writes = Writes::default();
         writes.put(self.record.clone(), Bytes::new());
         let write = commands.request_writes(writes);
-        // Write only if the journal's engine has `Feature::Jobs`, since an older engine must not get such a record.
-        // Nothing is written otherwise, because `write` does nothing until it is awaited.
-        node.has(Feature::Jobs)
-            && matches!(timeout(&*node.host, WRITE_WAIT, write).await, Ok(Ok(())))
+        matches!(timeout(&*node.host, WRITE_WAIT, write).await, Ok(Ok(())))
     }
 
     /// Finds a command with which another release has served this route, and which has recorded the key of the call.

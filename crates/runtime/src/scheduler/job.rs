@@ -10,8 +10,7 @@
 //! then finds the due jobs, limits how many run at once, repeats `run` after a fault, and waits for the workers at a
 //! shutdown. Follow these rules:
 //!
-//! - Keep the records below `catga.agenda/`, since the leader accepts no other new keys from a follower. Write none
-//!   before the engine has `Feature::Jobs`.
+//! - Keep the records below `catga.agenda/`, where a follower may write without a handler.
 //! - Write the record of a job and its pointer, from `Queue::pointer`, in one effect, on condition that the record is
 //!   unchanged. `run` commits with `Scheduler::commit`. Any node can use `Commands::request_writes`.
 //! - Run the program's code through the `Work` of the mailbox, so that the supervisor counts the attempt.

@@ -70,7 +70,7 @@ pub(super) async fn begin_by_send(
         events_from: send.sent_at,
         cause: Some(send.cause_of_handler()),
         series: send.series_id().unwrap_or_default(),
-        id_salt: commands.saga_salt.get(journal).await?,
+        id_salt: commands.saga_salt.get(&commands.node).await?,
         id_shard: commands.node.shard_of_saga_ids().await?,
         ..RunStart::default()
     };

@@ -75,7 +75,7 @@ fn hello(choices: &mut Choices<'_>) -> Vec<u8> {
         6 => hello.nonce = choices.bytes(40).to_vec().into(),
         _ => {
             (hello.secret, hello.local_secret) = (!choices.flip(), choices.flip());
-            hello.minor = u32::from(!choices.flip());
+            hello.minor -= u32::from(choices.flip());
         }
     }
     let mut bytes = hello.encode_to_vec();

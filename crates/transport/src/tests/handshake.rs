@@ -63,7 +63,7 @@ async fn both_nodes_know_why_a_handshake_was_rejected() {
     let cases: Vec<(TransportOptions, &str)> = vec![
         (with(|o| o.cluster = "other".to_owned()), "not of this cluster"),
         (with(|o| o.protocol.major = 2), "is not supported"),
-        (with(|o| o.protocol.minor = 0), "protocol 1.0 is too old"),
+        (with(|o| o.protocol.minor = 4), "protocol 1.4 is too old"),
         (with(|o| o.secret = secret(OURS)), "secret"),
         (
             TransportOptions { me: twin, ..options(2) },
@@ -100,7 +100,9 @@ async fn only_nodes_with_the_same_secret_connect() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_use_the_lower_minor_version() {
-    for (theirs, spoken) in [(7, Protocol::CURRENT.minor), (1, 1)] {
+    for (theirs, spoken) in
+        [(99, Protocol::CURRENT.minor), (Protocol::OLDEST.minor, Protocol::OLDEST.minor)]
+    {
         let other =
             TransportOptions { protocol: Protocol { major: 1, minor: theirs }, ..options(1) };
         assert_eq!(

@@ -1,9 +1,7 @@
 use catga_testkit::given;
-use catga_tests::TestCluster;
 use catga_tests::office::*;
 use catga_tests::purses::Op::*;
 use catga_tests::purses::*;
-use catga_tests::shop::shop;
 
 const ENDED: Result<(u64, u64), FaultCode> = Err(FaultCode::StreamEnded);
 
@@ -76,20 +74,6 @@ fn a_stream_begins_again_only_with_its_whole_state_and_keeps_its_versions() {
         assert_eq!(versions(app.node(), 1).await, [13, 14]);
         app.restart().await;
         assert_eq!(change(app.node(), 1, &[Fill(1), Load]).await, Ok((12, 15)));
-    });
-}
-
-#[test]
-fn no_stream_ends_while_a_former_release_could_append_to_it() {
-    run(1, async |host| {
-        let cluster = TestCluster::on_raft(&host, 1, 1);
-        let config = cluster.config(0).engine_version_max(catga_engine::FORGETS_EVENTS - 1);
-        let node = cluster.start_with(0, with_ledger(shop()), config).await.expect("it starts");
-        assert_eq!(
-            change(&node, 1, &[Create, Append(1), End]).await,
-            Err(FaultCode::UpgradePending)
-        );
-        assert_eq!(change(&node, 1, &[BeginAgain]).await, Err(FaultCode::UpgradePending));
     });
 }
 

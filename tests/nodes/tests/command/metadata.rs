@@ -73,17 +73,12 @@ fn notes() -> Builder {
     Catga::builder().service(|n| Notes { origins: n.projection() })
 }
 
-fn finds_dropped(node: &Node) -> bool {
-    node.health().findings.iter().any(|finding| finding.code == "metadata-dropped")
-}
-
 /// Writes a checkpoint after each few entries, so that the history is read from its files.
-async fn start(dir: &Path, engine: u32) -> Node {
+async fn start(dir: &Path) -> Node {
     let data = DataDir::new(dir)
         .checkpoint_bytes(512)
         .checkpoint_interval(Duration::ZERO)
-        .log_kept_bytes(0)
-        .engine_version_max(engine);
+        .log_kept_bytes(0);
     notes().data_dir(data).start().await.expect("it starts")
 }
 
@@ -119,7 +114,7 @@ async fn metadata_of_a_command_stays_in_the_history() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut written = Vec::new();
     for start_number in 0..3 {
-        let node = start(dir.path(), catga::ENGINE_VERSION).await;
+        let node = start(dir.path()).await;
         for origin_before in &written {
             let Origin { note, .. } = origin_before;
             assert_eq!(&origin(&node, note).await, origin_before);
@@ -131,24 +126,6 @@ async fn metadata_of_a_command_stays_in_the_history() {
         }
         node.shutdown().await;
     }
-}
-
-#[tokio::test]
-async fn former_engine_version_keeps_the_correlation_alone() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let node = start(dir.path(), 3).await;
-    node.send(Write { note: "of nobody".to_owned() }).await.expect("it is written");
-    assert!(!finds_dropped(&node));
-    let Origin { note, correlation, .. } = write(&node, "a").await;
-    assert!(finds_dropped(&node));
-    let expected = Origin { note, correlation, ..Origin::default() };
-    assert_eq!(origin(&node, "a").await, expected, "as every member of a cluster keeps it");
-    node.shutdown().await;
-    // The newer build opens the data, and keeps to the version for a day.
-    let node = start(dir.path(), catga::ENGINE_VERSION).await;
-    assert_eq!(origin(&node, "a").await, expected);
-    assert_eq!(node.cluster().status().engine.active, 3);
-    node.shutdown().await;
 }
 
 #[test]
@@ -163,20 +140,9 @@ fn the_first_command_of_a_new_cluster_keeps_its_metadata() {
                 let node = cluster.start(number, notes()).await;
                 let expected = write(&node, &number.to_string()).await;
                 assert_eq!(origin(&node, &expected.note).await, expected);
-                assert!(!finds_dropped(&node));
                 node
             };
             futures_util::future::join_all((0..3).map(first_command)).await;
         });
     }
-}
-
-#[tokio::test]
-async fn a_journal_is_still_new_after_a_start_that_has_only_opened_a_session() {
-    let dir = tempfile::tempdir().expect("a directory");
-    start(dir.path(), 1).await.shutdown().await;
-    let node = start(dir.path(), catga::ENGINE_VERSION).await;
-    let expected = write(&node, "a").await;
-    assert_eq!(origin(&node, "a").await, expected);
-    node.shutdown().await;
 }

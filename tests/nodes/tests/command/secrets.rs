@@ -11,13 +11,10 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
-use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, Password, Private};
+use catga::{Builder, DataDir, FaultCode, Password, Private};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, run};
 use catga_tests::{TestCluster, fault};
-
-/// The last engine version without a secret.
-const FORMER_ENGINE: u32 = 6;
 
 /// Declares a release of one service, by the type of the secret field of its command.
 macro_rules! release {
@@ -64,7 +61,6 @@ struct Registered {
     length: usize,
 }
 
-async fn start(host: &Arc<VirtualHost>, builder: Builder, engine: u32) -> Node {
-    let data = DataDir::new("/data").engine_version_max(engine);
-    builder.host(host.clone()).data_dir(data).start().await.expect("it starts")
+async fn start(host: &Arc<VirtualHost>, builder: Builder) -> Node {
+    builder.host(host.clone()).data_dir("/data").start().await.expect("it starts")
 }

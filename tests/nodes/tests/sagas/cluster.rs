@@ -13,19 +13,19 @@ const FUNCTION: Function = function!(|saga, _, _| {
     saga.send(note("b")).await
 });
 
-async fn start(cluster: &TestCluster, partner: &Arc<Partner>, engine_version: u32) -> [Node; 3] {
+async fn start(cluster: &TestCluster, partner: &Arc<Partner>) -> [Node; 3] {
     let builder = |_| {
         let office = Office { partner: partner.clone(), function: FUNCTION };
         shop().service(|_| office)
     };
-    cluster.start_all_with(builder, |config| config.engine_version_max(engine_version)).await
+    cluster.start_all(builder).await
 }
 
 #[test]
 fn a_follower_begins_and_cancels_sagas_and_the_next_leader_goes_on() {
     run(1, async |host| {
         let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
-        let nodes = start(&cluster, &partner, catga::ENGINE_VERSION).await;
+        let nodes = start(&cluster, &partner).await;
         let leader = leader(&nodes);
         let follower = &nodes[(leader + 1) % 3];
         partner.set_transaction(|tx| {
@@ -65,7 +65,7 @@ fn nothing_is_recorded_that_a_member_of_a_former_release_would_not_run() {
 fn a_leader_whose_clock_is_years_ahead_fires_no_dates() {
     run(1, async |host| {
         let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
-        let nodes = start(&cluster, &partner, catga::ENGINE_VERSION).await;
+        let nodes = start(&cluster, &partner).await;
         let leader = leader(&nodes);
         let now_ms = host.wall_ms();
         partner.set_transaction(move |tx| {

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use catga::{Builder, DataDir};
+use catga::{Backend, Builder, DataDir, NodeName};
+use catga_engine::{Directive, Effect};
 use catga_testkit::VirtualHost;
 use catga_tests::office::*;
 use catga_tests::{TestCluster, copy_dir};
 
-/// The id of the saga `k` in builds without salts.
+/// The id of the saga `k` without a salt.
 const UNSALTED: &str = "409382f1-0270-8ed9-9de6-a4db9e9ab2f0";
 
 /// The same with the salt 7.
@@ -92,25 +93,21 @@ fn a_saga_that_begins_again_after_a_restore_has_its_former_id() {
     });
 }
 
-/// A first start that ends before the activation leaves a journal with the first version, and only a session.
+/// A first start that ends before it has raised the engine version leaves a journal with only a session.
 #[test]
-fn only_a_journal_that_is_unused_at_its_activation_gets_a_salt() {
-    for (version, is_used, has_salt) in [(1, false, true), (1, true, false), (4, false, false)] {
-        run(1, async |host| {
-            let start = async |version| {
-                let data = DataDir::new("/data").engine_version_max(version);
-                office().host(host.clone()).data_dir(data).start().await.expect("it starts")
-            };
-            let first = start(version).await;
-            if is_used {
-                id(&first, "earlier", 0).await;
-            }
-            host.power_cut().await;
-            drop(first);
-            let node = start(catga::ENGINE_VERSION).await;
-            assert_eq!(id(&node, "k", 0).await != UNSALTED, has_salt, "version {version}");
-        });
-    }
+fn a_journal_with_only_a_session_still_gets_a_salt() {
+    run(1, async |host| {
+        let opened = DataDir::new("/data").open(host.clone(), NodeName::new("node1")).await;
+        let journal = opened.expect("a new directory").journal;
+        let directive = Some(Directive::OpenSession { node: "node1".to_owned(), nonce: 0 });
+        journal.commit(Effect { directive, ..Effect::default() }).await.expect("a session");
+        journal.shutdown().await;
+        host.power_cut().await;
+
+        let builder = office().name("node1").host(host.clone()).data_dir("/data");
+        let node = builder.start().await.expect("it starts");
+        assert_ne!(id(&node, "k", 0).await, UNSALTED);
+    });
 }
 
 #[test]

@@ -250,7 +250,6 @@ fn the_limit_holds_for_timers_retries_and_sagas_across_an_election() {
 fn the_limit_holds_when_one_balanced_follower_takes_over_from_another() {
     run(1, async |host| {
         let (cluster, exports) = (TestCluster::in_memory(&host), Exports::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let _leader = cluster.start(0, Catga::builder().balanced()).await;
         let _owner = cluster.start(1, exports.builder().balanced()).await;
         let node = cluster.start(2, exports.builder().balanced()).await;

@@ -147,7 +147,6 @@ fn changes_of_the_leader_record_each_event_once_and_in_order() {
     for seed in 0..by_tier(3, 12) {
         catga_testkit::run(seed, async |host| {
             let (cluster, database) = (TestCluster::in_memory(&host), Database::new(&host));
-            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
             let below = |end: u64| (host.random() % end) as u32;
             let item = |_| (below(40), u64::from(below(8)));
             database.calls.lock().failing = (0..60).map(item).collect();

@@ -157,7 +157,6 @@ fn removed_subscriber_continues_after_its_removal() {
 fn former_name_waits_while_a_balanced_node_runs_its_successor() {
     catga_testkit::run(5, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let builder = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
         let nodes =
             cluster.start_all(|it| builder(it, if it == 1 { &["ship"] } else { &[] })).await;

@@ -1,13 +1,15 @@
 use std::time::Duration;
 
-use catga::ENGINE_VERSION;
+use catga_engine::{ENGINE_VERSION, HIGHEST_ENGINE_VERSION};
 use fastrand::Rng;
 
 use super::NODES;
 
-/// The newest engine version of the older build. An upgrade from it begins to compress the history, and records the
-/// secret of the journal.
-const OLDER: u32 = 5;
+/// The newest engine version of the older build.
+const OLDER: u32 = ENGINE_VERSION;
+
+/// That of the newer build. Only a build with failpoints has this version.
+pub(super) const NEWER: u32 = HIGHEST_ENGINE_VERSION;
 
 /// The build that each machine runs: the newest one, or one that supports an older engine version
 /// only.
@@ -45,12 +47,12 @@ impl Builds {
 
     /// Returns the newest engine version that machine `number` supports.
     pub(super) fn version(&self, number: usize) -> u32 {
-        if self.older[number] { OLDER } else { ENGINE_VERSION }
+        if self.older[number] { OLDER } else { NEWER }
     }
 
     /// Returns the engine version that all machines support.
     pub(super) fn common(&self) -> u32 {
-        if self.older.contains(&true) { OLDER } else { ENGINE_VERSION }
+        if self.older.contains(&true) { OLDER } else { NEWER }
     }
 
     /// Chooses the build for a restart of machine `number` at `now`.

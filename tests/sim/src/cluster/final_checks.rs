@@ -1,11 +1,11 @@
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{ENGINE_VERSION, FaultCode, ReadLevel};
+use catga::{FaultCode, ReadLevel};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 
-use super::builds::Builds;
+use super::builds::{Builds, NEWER};
 use super::endpoint::MachineEndpoint;
 use super::machine::Machine;
 use super::{ClusterSimulation, NODES};
@@ -133,8 +133,8 @@ impl ClusterSimulation {
         let cluster = &mut self.oracle.known.lock().coverage.cluster;
         cluster.upgrades += builds.upgrades;
         cluster.downgrades += builds.downgrades;
-        cluster.mixed += u64::from(common < ENGINE_VERSION);
-        cluster.gone_over += u64::from(builds.upgrades > 0 && common == ENGINE_VERSION);
+        cluster.mixed += u64::from(common < NEWER);
+        cluster.gone_over += u64::from(builds.upgrades > 0 && common == NEWER);
         Ok(())
     }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga::ENGINE_VERSION;
 use catga::prelude::*;
 use catga_core::Offset;
 use catga_host::{Host, timeout};
@@ -110,7 +109,7 @@ impl Machine {
             observations: Arc::clone(observations),
             workload: OnceLock::new(),
             release: Mutex::default(),
-            engine: AtomicU32::new(ENGINE_VERSION),
+            engine: AtomicU32::new(super::builds::NEWER),
             incarnations: AtomicU64::new(0),
             led_from_restart_ms: Arc::default(),
             forwarded: Arc::default(),

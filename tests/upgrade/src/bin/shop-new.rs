@@ -1,4 +1,4 @@
-//! The new release of the shop: it supports the newest engine version, adds a channel to orders and
+//! The new release of the shop: it adds a channel to orders and
 //! notes, and has another schema of cancellations. Its sagas have another input and other steps. It reads all data of
 //! the old release, and is started by the launcher.
 

@@ -1,4 +1,4 @@
-//! The old release of the shop: it supports engine version 1 only, unless `SHOP_SAGAS` is set.
+//! The old release of the shop.
 
 #[path = "../unchanged.rs"]
 mod unchanged;
@@ -152,11 +152,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
     catga_cli::run_operator_command().await;
     catga_fleet::end_with_parent()?;
     let builder = Catga::builder().service(|n| Shop { book: n.projection() });
-    let engine_version = std::env::var_os("SHOP_SAGAS").map_or(1, |_| catga::ENGINE_VERSION);
     let cluster = Cluster::from_env()?
         .election_timeout(Duration::from_millis(150))
-        .heartbeat_interval(Duration::from_millis(50))
-        .engine_version_max(engine_version);
+        .heartbeat_interval(Duration::from_millis(50));
     let node = builder.cluster(cluster).start().await?;
     let routes = Routes::new("Shop, old release")
         .route("/orders", post::<CreateOrder>().created(|it| format!("/orders/{}", it.order_id)))

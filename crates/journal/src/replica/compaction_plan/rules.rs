@@ -11,7 +11,7 @@
 
 use bytes::Bytes;
 use catga_core::{Fault, Offset, StreamName, Timestamp};
-use catga_engine::{COMPACT_STORAGE, FixedMap, RecordWrite, RecordedAnswer};
+use catga_engine::{FixedMap, RecordWrite, RecordedAnswer};
 
 use crate::HistoryReaders;
 use crate::replica::reads;
@@ -29,8 +29,6 @@ const REMEMBERED_MAX: usize = 16 << 10;
 pub(super) struct RemovalRules<'a> {
     shared: &'a ReplicaShared,
     readers: HistoryReaders,
-    /// True if all nodes know the plans that remove writes and merge segments.
-    pub(super) has_writes: bool,
     /// The answers of effects before this time are removed, unless their keys are remembered.
     pub(super) answers_from: Timestamp,
     time_ms: u64,
@@ -54,7 +52,6 @@ impl<'a> RemovalRules<'a> {
         Ok(Self {
             shared,
             readers,
-            has_writes: engine.version() >= COMPACT_STORAGE,
             answers_from: Timestamp::from_millis(from_ms),
             time_ms: engine.time_ms(),
             forgotten_upto: engine.state().forgotten_upto(),
@@ -73,13 +70,9 @@ impl<'a> RemovalRules<'a> {
         }
         // The outline of an effect whose events are all forgotten has neither its writes nor its key.
         let is_outlined = events.is_empty() || events.contains(&Fate::Kept);
-        let mut writes = Vec::new();
-        if self.has_writes {
-            writes.resize(record.original_writes(), Fate::Removed);
-            for (write, original) in record.effect.records.iter().zip(record.removed.kept_writes())
-            {
-                writes[original] = self.write(offset, write, is_outlined)?;
-            }
+        let mut writes = vec![Fate::Removed; record.original_writes()];
+        for (write, original) in record.effect.records.iter().zip(record.removed.kept_writes()) {
+            writes[original] = self.write(offset, write, is_outlined)?;
         }
         Ok(Removal { answer: self.answer(record, is_outlined), events, writes })
     }
@@ -90,7 +83,7 @@ impl<'a> RemovalRules<'a> {
             return Fate::removed_if(record.removed.answer);
         }
         let is_old = effect.at < self.answers_from && record.key_expires_ms <= self.time_ms;
-        if !self.has_writes || !is_outlined {
+        if !is_outlined {
             return Fate::removed_if(is_old || record.removed.answer);
         }
         let is_needed = || !effect.events.is_empty() && (self.readers.needs_answer)(effect);

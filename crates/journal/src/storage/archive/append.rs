@@ -3,10 +3,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::Offset;
 
+use super::Archive;
 use super::record_writer::RecordWriter;
 use super::segment_dir::SegmentName;
 use super::tail::TailSegment;
-use super::{Archive, Form};
 use crate::storage::segment::{AtPath, SegmentError, SegmentWriter, unfinished};
 
 impl Archive {
@@ -18,14 +18,13 @@ impl Archive {
     pub(crate) async fn append(
         &self,
         records: impl Iterator<Item = Result<Bytes, SegmentError>>,
-        form: Form,
     ) -> Result<Self, SegmentError> {
         self.tail.check(&self.dir)?;
         let mut before = self.clone();
         if self.ends_within_block() {
-            before.tail = Box::pin(self.rewrite_tail(form)).await?;
+            before.tail = Box::pin(self.rewrite_tail()).await?;
         }
-        let mut appender = Appender { archive: before.clone(), form, created: Vec::new() };
+        let mut appender = Appender { archive: before.clone(), created: Vec::new() };
         if let Err(error) = appender.run(records).await {
             appender.free_space(&before);
             return Err(error);
@@ -39,13 +38,12 @@ impl Archive {
     }
 
     /// Replaces the file of the tail by one that ends with its last record, since a block cannot be truncated.
-    async fn rewrite_tail(&self, form: Form) -> Result<TailSegment, SegmentError> {
+    async fn rewrite_tail(&self) -> Result<TailSegment, SegmentError> {
         let (files, own) = (&*self.dir.files, self.dir.path(self.tail.name()));
         let path = unfinished(files, &own).at(&own)?;
         let mut records = self.records_after(Offset(self.tail.first - 1)).map(|next| Ok(next?.1));
         let written = async {
-            let tail =
-                self.write(&path, self.tail.first, &mut records, form).await?.pause().await?;
+            let tail = self.write(&path, self.tail.first, &mut records).await?.pause().await?;
             files.rename(&path, &own).at(&path).map(|()| tail)
         };
         // If the removal fails, the next attempt removes the file.
@@ -58,7 +56,6 @@ impl Archive {
 
 struct Appender {
     archive: Archive,
-    form: Form,
     created: Vec<SegmentName>,
 }
 
@@ -101,12 +98,12 @@ impl Appender {
             if reader.len()? > tail.end {
                 writer.truncate()?;
             }
-            return Ok(RecordWriter::after(tail.clone(), writer, self.form));
+            return Ok(RecordWriter::after(tail.clone(), writer));
         }
         let path = dir.path(tail.name());
         // A failed attempt may have left a file.
         dir.remove(tail.name()).at(&path)?;
-        let writer = RecordWriter::create(&*dir.files, &path, tail.first, record, self.form)?;
+        let writer = RecordWriter::create(&*dir.files, &path, tail.first, record)?;
         self.created.push(tail.name());
         Ok(writer)
     }

@@ -5,7 +5,7 @@
 
 use std::io::ErrorKind;
 
-use super::{Archive, Form, RewrittenSegment, SealedSegment};
+use super::{Archive, RewrittenSegment, SealedSegment};
 use crate::storage::segment::{AtPath, SegmentError};
 
 impl Archive {
@@ -25,7 +25,7 @@ impl Archive {
             true => Ok(next?.1),
             false => Err(SegmentError::io(&self.dir.path, ErrorKind::Interrupted.into())),
         });
-        let rewritten = self.rewrite(sealed.name(), records, Form::Blocks).await?;
+        let rewritten = self.rewrite(sealed.name(), records).await?;
         if rewritten.sealed.hash == sealed.hash {
             return Ok(rewritten);
         }

@@ -1,10 +1,10 @@
-//! Writes the records of one segment, each in a frame of its own or in [blocks](super::block).
+//! Writes the records of one segment, in [blocks](super::block). A large record, and each of the few that end an
+//! append, gets a frame of its own. Segments from before engine version 6 have only such frames.
 
 use std::path::Path;
 
 use bytes::Bytes;
 use catga_core::payload_hash;
-use catga_engine::COMPACT_STORAGE;
 use catga_host::Files;
 
 use super::block::{BLOCK_BYTES, BLOCK_BYTES_MAX, BlockEncoder};
@@ -22,24 +22,14 @@ const HEADER_BYTES: u64 = 64;
 /// A file counts as compressed if at most `1 / LOOSE_PART` of it is records that could be in blocks.
 const LOOSE_PART: u64 = 16;
 
-/// How records are written. Readers take both forms, also within one file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
-    /// A frame for each record, which all releases read.
-    Plain,
-    Blocks,
-}
-
-impl Form {
-    /// The form that all members read while the engine `version` is active.
-    pub(crate) fn of_engine(version: u32) -> Self {
-        if version >= COMPACT_STORAGE { Self::Blocks } else { Self::Plain }
-    }
+#[cfg(test)]
+thread_local! {
+    /// Makes the segments of a test like those from before engine version 6, which must stay readable.
+    pub(crate) static WRITES_PLAIN: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
 pub(super) struct RecordWriter {
     file: SegmentWriter,
-    form: Form,
     /// The records that are in frames.
     framed: TailSegment,
     /// The records of the next block.
@@ -55,7 +45,6 @@ impl RecordWriter {
         path: &Path,
         first: u64,
         record: &[u8],
-        form: Form,
     ) -> Result<Self, SegmentError> {
         // Derived from the first record, so that the frames of another history do not pass the
         // checksum.
@@ -64,13 +53,13 @@ impl RecordWriter {
         let file = SegmentWriter::create(files, path, head, HEADER_BYTES)?;
         let mut framed = TailSegment::new(first);
         framed.reader = Some(file.reader().clone());
-        Ok(Self::after(framed, file, form))
+        Ok(Self::after(framed, file))
     }
 
     /// Continues `file`, which ends with the records of `framed`.
-    pub(super) fn after(framed: TailSegment, file: SegmentWriter, form: Form) -> Self {
+    pub(super) fn after(framed: TailSegment, file: SegmentWriter) -> Self {
         let (pending, encoder) = Default::default();
-        Self { file, form, framed, pending, pending_bytes: 0, encoder }
+        Self { file, framed, pending, pending_bytes: 0, encoder }
     }
 
     /// See [`TailSegment::record_bytes`].
@@ -83,7 +72,10 @@ impl RecordWriter {
         if self.pending_bytes + bytes > BLOCK_BYTES {
             self.push_block()?;
         }
-        if self.form == Form::Plain || bytes > BLOCK_BYTES_MAX {
+        let is_plain = bytes > BLOCK_BYTES_MAX;
+        #[cfg(test)]
+        let is_plain = is_plain || WRITES_PLAIN.get();
+        if is_plain {
             self.push_plain(&record);
         } else {
             self.pending.push(record);
@@ -111,7 +103,7 @@ impl RecordWriter {
     /// Ends the file with the locations of its records and the seal, and syncs it.
     pub(super) async fn seal(mut self) -> Result<SealedSegment, SegmentError> {
         self.push_block()?;
-        let Self { mut file, framed, form, .. } = self;
+        let Self { mut file, framed, .. } = self;
         file.write()?;
         let mut first = framed.first;
         for payload in framed.locations.frames(framed.end) {
@@ -119,7 +111,7 @@ impl RecordWriter {
             first += LOCATIONS_PER_FRAME;
         }
         let (first, last, hash) = (framed.first, framed.last(), framed.hash);
-        let is_compressed = form == Form::Blocks && framed.loose_bytes <= framed.end / LOOSE_PART;
+        let is_compressed = framed.loose_bytes <= framed.end / LOOSE_PART;
         file.seal_noted(if is_compressed { compressed_note(hash) } else { 0 });
         file.commit().await?;
         Ok(SealedSegment { first, last, length: file.end(), hash, generation: 0 })

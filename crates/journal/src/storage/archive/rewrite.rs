@@ -12,7 +12,7 @@ use bytes::Bytes;
 use catga_core::Offset;
 
 use super::record_writer::RecordWriter;
-use super::{Archive, Form, SealedSegment, SegmentName};
+use super::{Archive, SealedSegment, SegmentName};
 use crate::storage::segment::{AtPath, SegmentError, unfinished};
 
 /// A durable file with a later generation of a segment, under a temporary name.
@@ -40,12 +40,10 @@ impl Archive {
         &self,
         name: SegmentName,
         mut records: impl Iterator<Item = Result<Bytes, SegmentError>> + Send,
-        form: Form,
     ) -> Result<RewrittenSegment, SegmentError> {
         let (files, own) = (&*self.dir.files, self.dir.path(name));
         let path = unfinished(files, &own).at(&own)?;
-        let written =
-            async { self.write(&path, name.first, &mut records, form).await?.seal().await };
+        let written = async { self.write(&path, name.first, &mut records).await?.seal().await };
         match written.await {
             Ok(sealed) => {
                 let sealed = SealedSegment { generation: name.generation, ..sealed };
@@ -65,11 +63,10 @@ impl Archive {
         path: &Path,
         first: u64,
         records: &mut (dyn Iterator<Item = Result<Bytes, SegmentError>> + Send),
-        form: Form,
     ) -> Result<RecordWriter, SegmentError> {
         let record =
             records.next().ok_or_else(|| self.dir.foreign("a segment has no records"))??;
-        let mut writer = RecordWriter::create(&*self.dir.files, path, first, &record, form)?;
+        let mut writer = RecordWriter::create(&*self.dir.files, path, first, &record)?;
         writer.push(record).await?;
         for record in records {
             writer.push(record?).await?;

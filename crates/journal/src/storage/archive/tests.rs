@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::manifest::ArchiveManifest;
 use super::verify::ReferencedSegments;
-use super::{Archive, ArchiveOptions, BackwardReader, Form, SegmentName};
+use super::{Archive, ArchiveOptions, BackwardReader, SegmentName, WRITES_PLAIN};
 use crate::conformance::Random;
 use crate::storage::segment::{SegmentError, decompressed};
 use crate::tests::full_disk::FullDisk;
@@ -59,6 +59,13 @@ fn record(offset: u64) -> Bytes {
     Bytes::from(vec![offset as u8; (offset * 13 % 90) as usize])
 }
 
+/// How a test writes its records. Readers take both forms, also within one file.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Plain,
+    Blocks,
+}
+
 async fn append(archive: &Archive, count: u64) -> Archive {
     append_as(archive, count, Form::Plain).await
 }
@@ -66,7 +73,18 @@ async fn append(archive: &Archive, count: u64) -> Archive {
 async fn append_as(archive: &Archive, count: u64, form: Form) -> Archive {
     let last = archive.last().0;
     let records = (last + 1..=last + count).map(record);
-    archive.append(records.map(Ok), form).await.expect("appended")
+    try_append(archive, records, form).await.expect("appended")
+}
+
+async fn try_append(
+    archive: &Archive,
+    records: impl Iterator<Item = Bytes>,
+    form: Form,
+) -> Result<Archive, SegmentError> {
+    WRITES_PLAIN.set(form == Form::Plain);
+    let appended = archive.append(records.map(Ok)).await;
+    WRITES_PLAIN.set(false);
+    appended
 }
 
 fn check(archive: &Archive, last: u64) {
@@ -276,7 +294,7 @@ async fn archive_is_unchanged_after_a_full_disk() {
         disk.set_room(bytes);
         let last = archive.last().0;
         let records = (last + 1..=last + 1200).map(record);
-        match archive.append(records.map(Ok), form).await {
+        match try_append(&archive, records, form).await {
             Ok(_) => {}
             Err(error) => {
                 assert!(error.is_full(), "{error}");

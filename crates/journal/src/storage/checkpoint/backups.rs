@@ -38,7 +38,6 @@ mod superseding;
 mod sweep;
 mod upload;
 mod verify;
-mod whole_files;
 
 #[cfg(test)]
 mod fuzz;
@@ -136,7 +135,6 @@ impl Backups {
     }
 
     /// Adds a file to the next backup, which sends only its changed parts. It must not change until that backup ends.
-    /// Before engine version 6, a directory takes no such files, and names them in [`Backup::lacking`].
     #[must_use]
     pub fn attach(mut self, name: impl Into<String>, file: Arc<dyn File>) -> Self {
         self.attached.push((name.into(), Shared::new(file)));

@@ -3,6 +3,7 @@ use catga_core::{Offset, SessionId, payload_hash};
 
 use super::{CompactionRequest, Fate, PlanReader, PlanWriter, Removal};
 use crate::conformance::Random;
+use crate::conformance::effects::{append, event};
 use crate::storage::record::{Record, StreamLink};
 use crate::tests::random_effects::random_effect;
 
@@ -44,7 +45,7 @@ fn any_compaction_plan_gives_the_same_record_from_each_generation() {
         compacted(record.clone(), &read(Bytes::copy_from_slice(input), false));
         let first = later(&read(Bytes::copy_from_slice(input), true), &mut random);
         let second = later(&first, &mut random);
-        let mut plan = PlanWriter::new(true).expect("a writer");
+        let mut plan = PlanWriter::new().expect("a writer");
         plan.push(&second).expect("written");
         assert_eq!(read(plan.finish().expect("a plan"), true), second);
         let stepwise = compacted(compacted(record.clone(), &first), &second);
@@ -69,4 +70,14 @@ fn a_changed_compacted_record_is_rejected_or_can_be_compacted_again() {
             record.remove(Offset(9), &removal);
         }
     });
+}
+
+#[test]
+fn a_plan_from_before_engine_version_6_has_a_bit_for_the_answer_and_each_event() {
+    let mut effect = append(SessionId(1), 1, "s/1");
+    effect.events.push(event("s/2", 2));
+    let record = Record::new(effect, vec![StreamLink::default(); 2]);
+    let mut plan = PlanReader::new(Bytes::from_static(&[0b010_101]), false).expect("a reader");
+    let fates: Vec<_> = (0..2).flat_map(|_| Vec::from_iter(plan.next(&record).fates())).collect();
+    assert_eq!(fates, [true, false, true, false, true, false].map(Fate::removed_if));
 }

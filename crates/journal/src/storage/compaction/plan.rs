@@ -2,7 +2,8 @@
 //!
 //! - From engine version 6 on it is a zstd stream with the [`Fate`] of each part, one byte each: for each record its
 //!   answer, its original events and its original writes. Effects repeat their shapes, so that shrinks to little.
-//! - Before, it has a bit for the answer and for each original event of each record, lowest bit first.
+//! - A stored plan from before that version has a bit for the answer and for each original event of each record, lowest
+//!   bit first.
 
 use std::io::{self, BufReader, Cursor, Read, Write};
 
@@ -18,41 +19,21 @@ const ZSTD_LEVEL: i32 = 1;
 /// A stream that asks for a window above 8 MiB is no plan.
 const WINDOW_LOG_MAX: u32 = 23;
 
-pub(crate) enum PlanWriter {
-    Bits { bytes: Vec<u8>, count: usize },
-    Fates(Encoder<'static, Vec<u8>>),
-}
+pub(crate) struct PlanWriter(Encoder<'static, Vec<u8>>);
 
 impl PlanWriter {
-    pub(crate) fn new(has_writes: bool) -> io::Result<Self> {
-        match has_writes {
-            true => Encoder::new(Vec::new(), ZSTD_LEVEL).map(Self::Fates),
-            false => Ok(Self::Bits { bytes: Vec::new(), count: 0 }),
-        }
+    pub(crate) fn new() -> io::Result<Self> {
+        Encoder::new(Vec::new(), ZSTD_LEVEL).map(Self)
     }
 
     /// Adds the removal from the next record.
     pub(crate) fn push(&mut self, removal: &Removal) -> io::Result<()> {
-        match self {
-            Self::Fates(stream) => {
-                stream.write_all(&removal.fates().map(|fate| fate as u8).collect::<Vec<_>>())?
-            }
-            Self::Bits { bytes, count } => {
-                for fate in removal.fates() {
-                    bytes.resize(*count / 8 + 1, 0);
-                    bytes[*count / 8] |= u8::from(fate == Fate::Removed) << (*count % 8);
-                    *count += 1;
-                }
-            }
-        }
-        Ok(())
+        let fates: Vec<_> = removal.fates().map(|fate| fate as u8).collect();
+        self.0.write_all(&fates)
     }
 
     pub(crate) fn finish(self) -> io::Result<Bytes> {
-        match self {
-            Self::Bits { bytes, .. } => Ok(bytes.into()),
-            Self::Fates(stream) => stream.finish().map(Bytes::from),
-        }
+        self.0.finish().map(Bytes::from)
     }
 }
 

@@ -164,6 +164,8 @@ fn pieces_outlive_their_manifest_by_a_day() {
         let (files, backups) = (host.files(), backups.keep(1));
         fixture.back_up_after(0, &backups).await;
         let running = backups.whole(&files, Which::Latest).expect("it is whole");
+        // Seals the growing segment, whose pieces the later backups would share.
+        fixture.commit(20).await;
         fixture.back_up_after(100, &backups).await;
         fixture.back_up_after(23, &backups).await;
         running.restore(&files, "/early".as_ref(), NEXT_LIFE).await.expect("its pieces are kept");

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn flipped_bit_is_reported_and_repaired_by_the_next_backup() {
+fn flipped_bit_is_reported_and_repaired_by_later_backups() {
     let mut healed = 0;
     for seed in 0..24 {
         catga_virtual_host::run(seed, async |_| {
@@ -27,6 +27,10 @@ fn flipped_bit_is_reported_and_repaired_by_the_next_backup() {
             fixture.commit(5).await;
             let next = fixture.back_up().await;
             assert_eq!(next.number, 2);
+            // Each backup verifies one of the pieces that it shares.
+            for _ in 0..next.pieces {
+                fixture.back_up().await;
+            }
             check_restored(&fixture.files(), Which::Latest, &fixture.entries).await;
             let of_both = fixture.host.disk().paths().contains(path) && fixture.faults().is_empty();
             healed += usize::from(of_both);
@@ -133,7 +137,8 @@ fn corrupt_segment_is_not_backed_up() {
 #[test]
 fn every_modified_byte_of_a_piece_is_detected() {
     catga_virtual_host::run(1, async |_| {
-        let fixture = Fixture::new(1).await;
+        let mut fixture = Fixture::new(1).await;
+        fixture.append(10).await;
         fixture.back_up().await;
         let is_tail = |path: &&PathBuf| path.extension().is_some_and(|it| it == "tail");
         let tail = fixture.pieces().iter().find(is_tail).expect("a tail").clone();

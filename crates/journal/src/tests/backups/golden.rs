@@ -13,7 +13,6 @@ fn bucket_in(dir: &Path) -> Backups {
 
 async fn write(dir: &Path) {
     let mut fixture = Fixture::new(1).await;
-    fixture.raise_engine().await;
     let backups = bucket_in(dir).attach("view", memory_file("a view".into()));
     let backups = backups.lacking(vec!["sales".to_owned()]).thinned().keep(3);
     for id in ["ann", "bob", "cid", "dan"] {

@@ -7,15 +7,11 @@ use super::*;
 #[test]
 fn power_failure_leaves_only_complete_backups() {
     let mut found = [0; 3];
-    // Seed 1 has both kinds of backup: the second follows a raise of the engine, and the third does not.
     for seed in by_tier(1..2, 0..3) {
         let (recording, entries, done) = catga_virtual_host::run(seed, async |_| {
             let mut fixture = Fixture::new(seed).await;
             fixture.back_up().await;
             fixture.commit(25).await;
-            if seed > 0 {
-                fixture.raise_engine().await;
-            }
             fixture.host.disk().record();
             fixture.back_up().await;
             let second = fixture.host.disk().recorded();
@@ -72,7 +68,8 @@ fn interrupted_backup_is_resumed() {
         let is_cut = |disk: &SimDisk| {
             let paths = disk.paths().into_iter();
             let pieces = paths.filter(|path| path.starts_with("/backups/pieces"));
-            let copied = pieces.filter(|path| path.extension().is_some_and(|it| it != "part"));
+            let copied =
+                pieces.filter(|path| path.extension().is_some_and(|extension| extension != "new"));
             copied.count() as u64 + 2 == whole.pieces
         };
         let cut = states.find(|state| is_cut(&state.disk)).expect("there is such a moment");
@@ -129,15 +126,10 @@ fn backup_fails_while_no_checkpoint_can_be_written() {
 /// After a failed sync, earlier writes may be lost, whatever is synced later.
 #[test]
 fn files_of_a_failed_sync_are_not_reused() {
-    for (call, has_lists) in
-        [(Call::Sync, false), (Call::SyncDir, false), (Call::Sync, true), (Call::SyncDir, true)]
-    {
+    for call in [Call::Sync, Call::SyncDir] {
         for nth in 1..16 {
             catga_virtual_host::run(nth, async |_| {
-                let mut fixture = Fixture::new(1).await;
-                if has_lists {
-                    fixture.raise_engine().await;
-                }
+                let fixture = Fixture::new(1).await;
                 fixture.replica.log().checkpoint().await.expect("a checkpoint");
                 let disk = fixture.host.disk();
                 disk.fail(Fault::of(call).nth(nth).on(|path| path.starts_with(DIR)));

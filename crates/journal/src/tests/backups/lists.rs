@@ -1,6 +1,7 @@
 //! Backups whose files are lists of pieces.
 
 use super::*;
+use crate::storage::archive::WRITES_PLAIN;
 use crate::storage::objects::memory_file;
 
 /// An empty node whose history fits into one segment.
@@ -17,7 +18,6 @@ fn growing_segment_is_sent_in_ranges_and_its_list_stays_short() {
     catga_virtual_host::run(1, async |_| {
         let mut fixture = with_one_segment(1).await;
         open_session(&*fixture.replica, 1).await.expect("a session");
-        fixture.raise_engine().await;
         for _ in 0..50 {
             fixture.append(100_000).await;
         }
@@ -41,9 +41,8 @@ fn growing_segment_is_sent_in_ranges_and_its_list_stays_short() {
 #[test]
 fn remembered_messages_are_not_sent_again_when_they_move_in_the_engine() {
     catga_virtual_host::run(1, async |_| {
-        let mut fixture = with_one_segment(1).await;
+        let fixture = with_one_segment(1).await;
         open_session(&*fixture.replica, 1).await.expect("a session");
-        fixture.raise_engine().await;
         let commit = async |id: u64| {
             fixture
                 .replica
@@ -72,15 +71,12 @@ fn remembered_messages_are_not_sent_again_when_they_move_in_the_engine() {
 }
 
 #[test]
-fn both_formats_share_a_directory_and_attached_files_need_the_new_one() {
+fn only_the_changed_part_of_an_attached_file_is_sent() {
     catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
         let mut view = noise(&mut fixture.random, 1_000_000);
         let with =
             |view: &[u8]| Backups::new(DIR).attach("view", memory_file(view.to_vec().into()));
-        let old = fixture.try_back_up(with(&view)).await.expect("a backup");
-        assert!(old.attached.is_empty() && old.lacking == ["view"], "{old:?}");
-        fixture.raise_engine().await;
         let new = fixture.try_back_up(with(&view)).await.expect("a backup");
         assert!(new.attached == ["view"] && new.lacking.is_empty(), "{new:?}");
         view[300_000] ^= 1;
@@ -88,7 +84,7 @@ fn both_formats_share_a_directory_and_attached_files_need_the_new_one() {
         assert!(changed.new_bytes < 300_000, "{changed:?}");
         assert_eq!(fixture.faults(), []);
         let files = fixture.files();
-        for number in 1..=3 {
+        for number in 1..=2 {
             check_restored(&files, Which::Number(number), &fixture.entries).await;
         }
         assert_eq!(effects_in_backup(&files).0.len() as u64, changed.position.offset.0);
@@ -103,7 +99,6 @@ fn corrupt_piece_is_repaired_in_its_turn_and_a_missing_one_at_once() {
     catga_virtual_host::run(1, async |_| {
         let mut fixture = with_one_segment(1).await;
         open_session(&*fixture.replica, 1).await.expect("a session");
-        fixture.raise_engine().await;
         fixture.append(10).await;
         let first = fixture.back_up().await;
         for path in fixture.pieces() {
@@ -124,11 +119,16 @@ fn corrupt_piece_is_repaired_in_its_turn_and_a_missing_one_at_once() {
 fn compressed_segment_replaces_the_plain_one() {
     catga_virtual_host::run(1, async |_| {
         let mut fixture = Fixture::new(1).await;
+        // An open transfer keeps the compressor from replacing the segment.
+        let snapshot = fixture.replica.log().checkpoint().await.expect("a checkpoint");
+        let open_transfer = fixture.replica.log().pieces().open(&snapshot).expect("its pieces");
         let mut effect = fixture.next_effect();
         effect.events[0].payload = vec![b'a'; 200_000].into();
         fixture.count(effect).await;
+        WRITES_PLAIN.set(true);
         assert!(fixture.back_up().await.bytes > 200_000);
-        fixture.raise_engine().await;
+        WRITES_PLAIN.set(false);
+        drop(open_transfer);
         fixture.host.advance(Duration::from_secs(60)).await;
         assert!(fixture.back_up().await.bytes < 100_000);
         for number in 1..=2 {

@@ -1,10 +1,10 @@
-//! The plans of engine version 6: overwritten writes, old answers and merged segments.
+//! Plans that remove overwritten writes and old answers, and merge segments.
 
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use catga_core::StreamName;
-use catga_engine::{Directive, FORGETS_EVENTS, RecordHead, RecordWrite, RecordedAnswer};
+use catga_engine::{RecordHead, RecordWrite, RecordedAnswer};
 use catga_host::Open;
 
 use super::*;
@@ -152,35 +152,6 @@ fn old_answers_alone_are_worth_a_compaction() {
         assert_eq!(compact(&host, &mut model).await, 1);
         assert!(model.journal.outcome(Offset(3)).await.is_err());
         model.check(&*model.journal).await;
-    });
-}
-
-#[test]
-fn writes_stay_until_engine_version_6_and_a_node_may_skip_both_kinds_of_plans() {
-    catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let mut model = Model::of_first_version(open(&host, on_disk(&host)).await, 1).await;
-        let directive = Some(Directive::RaiseEngine { to: FORGETS_EVENTS });
-        let effect = Effect { directive, ..model.effect() };
-        model.commit(effect).await;
-        churn(&mut model).await;
-        model.append(60).await;
-        model.forget_all().await;
-        let (before, (other, follower)) = (sealed(&model.journal).await, follower_of(&model).await);
-        assert!(compact(&host, &mut model).await > 0);
-        assert_eq!(sealed(&model.journal).await[..5], before[..5]);
-        let requests = model.journal.records("catga.compaction/", "", 100).await.expect("readable");
-        assert!(requests.records.iter().all(|(_, request)| request.value.len() == 24));
-
-        model.raise_engine().await;
-        churn(&mut model).await;
-        settle(&host, &mut model).await;
-        catch_up(&model.journal, &follower);
-        let stale = follower.plan_compaction_for(Offset(before[0].last), model.readers).await;
-        assert!(stale.expect("examined").expect("a segment").records.is_empty());
-        host.advance(MINUTE).await;
-        assert_eq!(sealed(&follower).await, sealed(&model.journal).await);
-        model.check(&*follower).await;
-        assert_eq!(rebuilt(&other, &follower).await, records(&model.journal).await);
     });
 }
 

@@ -9,11 +9,6 @@ use crate::table::{admin, execute, server};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// How releases without marks register the process `old`, and renew that.
-const REGISTER_UNMARKED: &str = "insert into catga_orders.processes as stored
-    select 'old', 1, 'a:1', 0, now() + interval '1 hour'
-    on conflict (name, life) do update set renewals = stored.renewals + 1";
-
 fn process(name: &str) -> Address {
     Address { name: NodeName::new(name), life: InstanceId(1) }
 }
@@ -101,22 +96,4 @@ async fn a_physical_copy_lists_only_the_processes_that_have_moved_to_it() {
     assert_eq!(copy.has_unproven().await, Ok(true));
     copy.register(&process("moves"), "a:1", HOUR).await.expect("renewed");
     assert_eq!(names(&copy).await, ["moves"]);
-}
-
-#[tokio::test]
-async fn a_process_of_an_older_release_is_listed_once_it_writes_to_this_table() {
-    let server = server(&[]);
-    let running = prepared(&server.url()).await;
-    assert_eq!(names(&running).await, [""; 0]);
-    execute(&server, REGISTER_UNMARKED).await;
-    assert_eq!(names(&running).await, ["old"], "it has started since the last listing");
-
-    let starting = prepared(&server.url()).await;
-    for _ in 0..2 {
-        assert_eq!(names(&starting).await, [""; 0], "the row may come from a dump");
-    }
-    execute(&server, REGISTER_UNMARKED).await;
-    for _ in 0..2 {
-        assert_eq!(names(&starting).await, ["old"]);
-    }
 }

@@ -14,7 +14,7 @@ use catga_core::{
 use super::copier::Copier;
 use super::cursor::Moved;
 use super::page::{CopiedEffect, CopiedEvent, Page};
-use crate::base::context::{Feature, last_event};
+use crate::base::context::last_event;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{RecordedPerson, person_erased};
@@ -92,7 +92,7 @@ impl Translation<'_> {
                 );
                 Fault::new(FaultCode::Unreadable, message)
             })?;
-            self.count_and_add_boundary(&event, &mut writes)?;
+            self.count_and_add_boundary(&event, &mut writes);
             writes.events.push(event);
         }
         self.commands.gate.admit_copied(&writes.events).await?;
@@ -157,18 +157,10 @@ impl Translation<'_> {
 
     /// Increments the version of the event's stream, if `versions` tracks that stream. If `event` is a boundary, also
     /// adds the boundary's records to `writes`.
-    fn count_and_add_boundary(
-        &mut self,
-        event: &NewEvent,
-        writes: &mut Writes,
-    ) -> Result<(), Fault> {
-        let Some(version) = self.versions.get_mut(&event.stream) else { return Ok(()) };
+    fn count_and_add_boundary(&mut self, event: &NewEvent, writes: &mut Writes) {
+        let Some(version) = self.versions.get_mut(&event.stream) else { return };
         *version += 1;
-        let Some(boundary) = event.boundary() else { return Ok(()) };
-        if !self.commands.node.has(Feature::Forgetting) {
-            let message = "a copied stream ends, which needs engine version 5; upgrade all members";
-            return Err(Fault::new(FaultCode::UpgradePending, message));
-        }
+        let Some(boundary) = event.boundary() else { return };
         add_boundary(
             self.commands,
             &event.stream,
@@ -177,6 +169,5 @@ impl Translation<'_> {
             self.copier.forget_after,
             writes,
         );
-        Ok(())
     }
 }

@@ -127,9 +127,6 @@ findings! {
         LeaseTimeLong = "lease-time-long" (), Day, "A holder of leases has a long lease time";
         /// The process has 80 % of the [memory](monitor.md#memory) of its container or machine.
         MemoryLow = "memory-low" (), Cause, "Memory is low on {node}";
-        /// Events were recorded without their caller, tenant and cause, since an [engine
-        /// version](upgrade.md#engine-versions) before 4 is active.
-        MetadataDropped = "metadata-dropped" (), Day, "Events were recorded without their metadata";
         /// A table or queue has reached 80 % of its [limit](../reference/limits.md).
         NearlyFull = "nearly-full" (pub what), Cause, "The limit of {what} is nearly reached on {node}";
         /// This build [cannot run](operating-sagas.md#health) some open sagas or jobs.

@@ -1,4 +1,4 @@
-//! Hints as earlier builds write them in texts, and as records store them. These texts and bytes are never changed.
+//! Hints as stored texts and records have them. These texts and bytes are never changed.
 
 use prost::Message;
 
@@ -43,7 +43,7 @@ fn a_fault_within_a_string_keeps_its_wait_and_its_reason() {
         );
         for part in [&phrase[1..], &phrase[..phrase.len() - 1]] {
             let reason = RetryHints::from_text(part).reason;
-            assert_eq!(reason, None, "earlier builds look for the whole phrase");
+            assert_eq!(reason, None, "only the whole phrase counts");
         }
     }
 }

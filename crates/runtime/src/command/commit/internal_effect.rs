@@ -121,7 +121,6 @@ impl Committer {
         // No caller can ask for the answer of this effect, so that field carries the cause.
         effect.answer = cause.as_ref().map(PassedCause::answer).unwrap_or_default();
         effect.metadata = metadata(context);
-        self.node.check_metadata(&effect);
         effect
     }
 }

@@ -5,7 +5,6 @@
 //!
 //! | | a command | a delivery |
 //! |---|---|---|
-//! | an engine version is missing | waits briefly, and is then refused | waits until the version is active |
 //! | a guard relies on an incomplete view | fails if one of its tags was ever used | fails at once |
 //! | the answer | is recorded, and has the size limit of an event | has none |
 //! | the cause of its sends | comes from the job that runs or calls it, if any | comes from the delivered event |
@@ -53,12 +52,8 @@ pub(crate) trait Author {
     /// The error for a rule that fails while it reads the journal.
     fn not_admitted(fault: Fault) -> Self::Error;
 
-    /// Waits until the engine version that `tx` needs is active. Sends need a minimum version, and so do events that
-    /// end a stream or begin it again.
-    ///
-    /// A command waits only briefly, and is refused later if the version is still not active. A delivery waits without
-    /// a limit.
-    fn wait_for_upgrades(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
+    /// Checks `tx` before the rules that read its sends and guards.
+    fn admit_tx(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
     /// True if the handler has loaded the state after an effect that had no verdict yet. A subscriber never does.
     fn ran_ahead(&self) -> bool;

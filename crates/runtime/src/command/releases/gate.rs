@@ -17,9 +17,8 @@ use catga_core::{Fault, FaultCode, NewEvent, Outcome, Tx};
 use super::Releases;
 use super::assessment::HeldSchema;
 use super::schema::Schema;
-use crate::base::context::{Feature, NodeContext};
+use crate::base::context::NodeContext;
 use crate::base::race::unless;
-use crate::base::telemetry::Stage;
 use crate::command::admission::{Admission, AdmittedCommand};
 use crate::command::balance::Balancer;
 use crate::command::commit::Committer;
@@ -71,7 +70,7 @@ impl Releases {
     }
 }
 
-/// Lets an effect pass once every member can apply it and read its events.
+/// Lets an effect pass once every member can read its events.
 #[derive(Debug)]
 pub(crate) struct ReleaseGate {
     pub(crate) node: Arc<NodeContext>,
@@ -99,17 +98,6 @@ impl ReleaseGate {
             if let Some(fault) = faults.into_iter().next() {
                 return Err(fault);
             }
-        }
-
-        // Sending a command, and ending a stream or beginning it again, each need a feature of the engine. If the
-        // feature is not active yet, wait for it, since it may be about to be activated.
-        if !self.node.has(Feature::Jobs) && tx.has_sends() {
-            call.enter(Stage::Queue);
-            Box::pin(self.node.wait_for(Feature::Jobs, call.until)).await;
-        }
-        if is_reply && tx.has_boundaries() && !self.node.has(Feature::Forgetting) {
-            call.enter(Stage::Queue);
-            Box::pin(self.node.wait_for(Feature::Forgetting, call.until)).await;
         }
 
         if is_reply && self.releases.has_unregistered() {

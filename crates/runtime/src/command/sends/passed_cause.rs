@@ -60,7 +60,7 @@ impl PassedCause {
     /// Reads what the effect at `offset` says about the cause of its events.
     pub(crate) async fn read(journal: &dyn Journal, offset: Offset) -> Result<Self, Fault> {
         // Always read the effect's outcome, even if its events have no `causation` in their metadata. Such events may
-        // still belong to a chain, since a new cluster stores that field only once it has activated its engine version.
+        // still belong to a chain, since events from before engine version 4 lack that field.
         let (outcome, annotation) = match journal.annotated_outcome(offset).await {
             // A compaction has removed the answer.
             Err(fault) if fault.code() == FaultCode::Expired => return Ok(Self::Unknown),

@@ -6,13 +6,9 @@
 
 use std::time::Duration;
 
-use catga_core::{
-    Boundary, Condition, Fault, FaultCode, Offset, ReadLevel, StagedBoundary, StreamName,
-};
-use catga_engine::FORGETS_EVENTS;
+use catga_core::{Boundary, Condition, Fault, Offset, ReadLevel, StagedBoundary, StreamName};
 use catga_journal::Journal;
 
-use crate::base::context::Feature;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::encode;
@@ -60,27 +56,12 @@ pub(crate) async fn check_begun(
 }
 
 /// Makes the records for the streams that a transaction ends or begins again.
-///
-/// # Errors
-/// When the active engine version cannot forget events.
-pub(crate) fn boundary_writes(
-    commands: &Commands,
-    boundaries: &[StagedBoundary],
-) -> Result<Writes, Fault> {
-    if !commands.node.has(Feature::Forgetting) {
-        let message = format!(
-            "`end` and `begin_again` need engine version {FORGETS_EVENTS}, and the journal has {}; upgrade all \
-                 members and unset ENGINE_VERSION_MAX. A single process activates it a day after its upgrade",
-            commands.node.journal.engine().active
-        );
-        return Err(Fault::new(FaultCode::UpgradePending, message));
-    }
-
+pub(crate) fn boundary_writes(commands: &Commands, boundaries: &[StagedBoundary]) -> Writes {
     let mut writes = Writes::default();
     for StagedBoundary { stream, boundary, version, forget_after, .. } in boundaries {
         add_boundary(commands, stream, *version, *boundary, *forget_after, &mut writes);
     }
-    Ok(writes)
+    writes
 }
 
 /// Adds the records for one boundary: the event at `version` in `stream`.

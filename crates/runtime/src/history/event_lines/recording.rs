@@ -19,7 +19,7 @@ use super::event_types::{EventType, EventTypes};
 use super::line::{Line, LineBoundary};
 use super::own_streams::{self, Versions};
 use super::personal::BatchPeople;
-use crate::base::context::{Feature, last_event};
+use crate::base::context::last_event;
 use crate::command::Commands;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::direct_append::mark_imported;
@@ -75,11 +75,6 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         return Err(Fault::invalid(format!(
             "an import needs a name of 1 to {NAME_BYTES_MAX} bytes"
         )));
-    }
-    if !node.has(Feature::Forgetting) {
-        let message =
-            "an import needs engine version 5; upgrade all members and unset ENGINE_VERSION_MAX";
-        return Err(Fault::new(FaultCode::UpgradePending, message));
     }
 
     let import_key = StreamName::new("catga.agenda", &("event-import", &name));

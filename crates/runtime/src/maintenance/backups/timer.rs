@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
-use catga_engine::COMPACT_STORAGE;
 use catga_host::{Backoff, timeout};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -35,11 +34,6 @@ const RETRY: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(
 /// A round raises a finding if it takes longer than both this time and the interval of the schedule. A volume may hang
 /// without ever returning an error.
 const STALL_WAIT: Duration = Duration::from_mins(10);
-
-/// Until engine version 6 is active, backups into a directory are made at most this often; buckets have no such limit.
-/// In the older backup format, each backup copies the whole history file that is still being appended to, so frequent
-/// backups would fill the volume within a day.
-const FORMER_FORMAT_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The task that follows a [`BackupSchedule`].
 pub(super) struct BackupTimer {
@@ -81,11 +75,6 @@ impl BackupTimer {
             let message = format!("no backups are made in {}: {why}", into.dir().display());
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
         };
-        if self.interval() > every {
-            tracing::info!(
-                "until engine version 6 is active, the directory gets one backup an hour"
-            );
-        }
 
         while node.lifecycle.check().is_ok() {
             // This is read before the round, so that an election during the round also ends the pause after it.
@@ -133,7 +122,7 @@ impl BackupTimer {
     /// reason for a failure.
     async fn round(&mut self) -> Result<Duration, String> {
         let maker = self.maker.clone();
-        let every = self.interval();
+        let every = self.schedule.every;
         let node = &maker.commands.node;
 
         let newest = self.read_newest_backups().await;
@@ -239,17 +228,6 @@ impl BackupTimer {
              one, run `backup` once. If this is a trial, remove `[backup]`, BACKUP_DIR and BACKUP_EVERY",
             backup.number, backup.at
         ))
-    }
-
-    /// The interval of the schedule, or [`FORMER_FORMAT_INTERVAL`] if that applies and is longer.
-    fn interval(&self) -> Duration {
-        let every = self.schedule.every;
-        let has_former_format = self.maker.commands.node.journal.engine().active < COMPACT_STORAGE;
-        if has_former_format && !self.is_bucket() {
-            FORMER_FORMAT_INTERVAL.max(every)
-        } else {
-            every
-        }
     }
 
     /// True if the backups go to an object store, and not to a directory of the file system.

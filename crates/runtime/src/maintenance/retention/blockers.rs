@@ -9,13 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_core::{Fault, StreamName};
-use catga_engine::FORGETS_EVENTS;
 use catga_journal::KeptFrom;
 
 use super::progress::{ReaderProgress, report_key};
 use super::queue::RetentionEntry;
 use super::readers::Readers;
-use crate::base::context::Feature;
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;
 use crate::sagas::{SagaRuntime, saga_needing};
@@ -25,8 +23,6 @@ use crate::subscribers::{recorded_subscribers, streams_with_dead_letters};
 
 /// The facts about the cluster that may block a due entry. The leader reads them before each pass over the entries.
 pub(super) struct Blockers {
-    /// True if the active engine version can forget events.
-    can_forget: bool,
     /// True if jobs may be *held*: kept from running until an operator allows it, as after a restore. That blocks all
     /// entries. Retention knows that a saga needs an event only once the saga waits for it, and a held saga cannot
     /// advance to its next wait.
@@ -84,7 +80,6 @@ impl Blockers {
         }
 
         Ok(Self {
-            can_forget: node.has(Feature::Forgetting),
             has_held_jobs: scheduler.may_hold_jobs(),
             held_time: HeldTime::read(journal).await?,
             members,
@@ -100,11 +95,6 @@ impl Blockers {
 
     /// Returns why `entry` must wait at the journal time `now_ms`; `None` if these facts do not block the entry.
     pub(super) fn why_blocked(&self, entry: &RetentionEntry, now_ms: u64) -> Option<String> {
-        if !self.can_forget {
-            return Some(format!(
-                "engine version {FORGETS_EVENTS} is not active; upgrade all members"
-            ));
-        }
         if self.has_held_jobs {
             let why = "jobs are held, and a saga may still need it; run `resume`, or start without CATGA_HOLD_JOBS";
             return Some(why.to_owned());

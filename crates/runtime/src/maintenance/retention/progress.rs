@@ -8,7 +8,6 @@ use catga_core::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::DueSummary;
-use crate::base::context::Feature;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -80,9 +79,6 @@ impl ReaderProgress {
     pub(super) async fn report(&self, commands: &Commands, due: DueSummary) -> Result<(), Fault> {
         let node = commands.node.name.as_str();
         let (_offset, last_report) = Self::reported_by(commands, node).await?;
-        if !commands.node.has(Feature::Forgetting) {
-            return Ok(());
-        }
         let covers_due_entries = last_report.at_ms >= due.last_due_ms;
         if covers_due_entries && self.equals_except_for_time(&last_report) {
             return Ok(());

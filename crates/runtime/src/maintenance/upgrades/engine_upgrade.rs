@@ -20,7 +20,6 @@ use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
 
-use super::new_journal::activation_writes;
 use crate::base::named_files::may_be_temporary;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -32,9 +31,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long the session of a removed node stays open, so that the node's last commands can end.
 const SESSION_GRACE: Duration = Duration::from_secs(10);
-
-/// The first engine version that can close a session.
-const CLOSES_SESSIONS: u32 = 2;
 
 /// The task that activates newer engine versions, and closes the sessions of removed nodes. It runs on every member of
 /// a cluster, and acts only on the leader.
@@ -48,7 +44,7 @@ impl EngineUpgrade {
         loop {
             node.host.sleep(CHECK_INTERVAL).await;
             let members = match &node.peers {
-                Some(peers) if node.leads() => peers.members(),
+                Some(peers) if node.leads() && self.0.ids.has_session() => peers.members(),
                 _ => {
                     // A follower does not watch the members, so it counts all absences anew when it leads again.
                     absent = AbsentNodes::default();
@@ -57,11 +53,15 @@ impl EngineUpgrade {
             };
 
             let engine = node.journal.engine();
-            if let Some(version) = next_version(&members, engine) {
-                self.activate(version).await;
-            } else if engine.active >= CLOSES_SESSIONS
-                && let Some(removed) =
-                    absent.expired(&node.journal.nodes(), &members, node.host.now())
+            if let Some(to) = next_version(&members, engine) {
+                tracing::info!(
+                    from = engine.active,
+                    to,
+                    "all members support a newer engine version: activating it"
+                );
+                self.commit(Directive::RaiseEngine { to }).await;
+            } else if let Some(removed) =
+                absent.expired(&node.journal.nodes(), &members, node.host.now())
             {
                 tracing::info!(node = %removed, "the node is no longer a member: closing its session");
                 self.commit(Directive::CloseSession { node: removed.to_string() }).await;
@@ -90,7 +90,7 @@ impl EngineUpgrade {
             // The file is corrupt. A later step of the start reports that, when it records the restore.
             Err(_) => false,
         };
-        if !is_restored || node.journal.engine().active < CLOSES_SESSIONS {
+        if !is_restored {
             return Ok(());
         }
 
@@ -102,24 +102,10 @@ impl EngineUpgrade {
         Ok(())
     }
 
-    /// Tries once to activate the engine version `to`.
-    pub(super) async fn activate(&self, to: u32) {
-        let from = self.0.node.journal.engine().active;
-        tracing::info!(from, to, "all members support a newer engine version: activating it");
-        self.commit(Directive::RaiseEngine { to }).await;
-    }
-
     /// Tries once to commit `directive`, and only logs a failure. [`run`](Self::run) tries again at its next look at
     /// the members.
     async fn commit(&self, directive: Directive) {
-        let committed = async {
-            let writes = match directive {
-                Directive::RaiseEngine { to } => activation_writes(&self.0, to).await?,
-                _ => Writes::default(),
-            };
-            own_effect::commit(&self.0, writes, Some(directive)).await
-        };
-        match committed.await {
+        match own_effect::commit(&self.0, Writes::default(), Some(directive)).await {
             Ok(Verdict::Counted { .. }) => {}
             Ok(verdict) => {
                 tracing::warn!(?verdict, "the engine rejected a directive")
@@ -132,7 +118,7 @@ impl EngineUpgrade {
 }
 
 /// Returns the newest engine version that all `members` and this build support, if it is newer than the active one.
-pub(super) fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32> {
+fn next_version(members: &[MemberStatus], engine: EngineVersions) -> Option<u32> {
     let mut common = members.iter().map(|member| member.engine_version).min()?;
     // This failpoint ignores the members. It is a deliberate bug, which the simulator must detect.
     if Failpoint::RulesTooEarly.is_active() {

@@ -6,8 +6,7 @@
 //!
 //! | state | what the task finds | next state |
 //! |---|---|---|
-//! | no trial | the journal is new, so there is no build to roll back to | active |
-//! | no trial | the journal is not new | trial |
+//! | no trial | no record | trial |
 //! | trial | the record is for another version, or was not updated for a day | trial, from its beginning |
 //! | trial | a day has passed since the trial began | active |
 
@@ -16,10 +15,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, StreamName};
-use catga_engine::{Directive, Verdict};
+use catga_engine::{Directive, OLDEST_WRITTEN_ENGINE_VERSION, Verdict};
 use prost::Message;
 
-use super::new_journal::{activation_writes, is_new};
+use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -53,8 +52,7 @@ pub(crate) struct SingleNodeUpgrade {
 impl SingleNodeUpgrade {
     /// Returns the task; `None` if the node has peers, or if the newest version that this build supports is active.
     pub(crate) fn of(commands: &Arc<Commands>) -> Option<Self> {
-        let engine = commands.node.journal.engine();
-        let is_needed = commands.node.peers.is_none() && engine.supported > engine.active;
+        let is_needed = commands.node.peers.is_none() && has_newer_version(&commands.node);
         is_needed.then(|| Self { commands: Arc::clone(commands) })
     }
 
@@ -62,13 +60,10 @@ impl SingleNodeUpgrade {
     pub(crate) async fn run(self) {
         let node = &self.commands.node;
         let work = node.supervisor.work(WorkKind::Task, "engine upgrade");
-        loop {
+        while has_newer_version(node) {
             let pause = match self.continue_trial().await {
                 Ok(Duration::ZERO) => match self.activate().await {
-                    Ok(()) => {
-                        work.recovered();
-                        return;
-                    }
+                    Ok(()) => break,
                     Err(fault) => work.failed(&fault),
                 },
                 Ok(remaining) => {
@@ -79,15 +74,13 @@ impl SingleNodeUpgrade {
             };
             node.host.sleep(pause).await;
         }
+        work.recovered();
     }
 
     /// Records that the trial goes on, and returns its remaining time; zero if the version may be activated. Begins a
     /// new trial if there is none, or if the last one was interrupted.
     async fn continue_trial(&self) -> Result<Duration, Fault> {
         let node = &self.commands.node;
-        if is_new(&*node.journal).await {
-            return Ok(Duration::ZERO);
-        }
         let supported = node.journal.engine().supported;
         let key = StreamName::new("catga.engine", "trial");
         let now_ms = node.host.wall_ms();
@@ -115,10 +108,7 @@ impl SingleNodeUpgrade {
         let remaining = TRIAL.saturating_sub(elapsed_since(since_ms));
         if !remaining.is_zero() {
             let trial = TrialRecord { engine_version: supported, since_ms, seen_ms: now_ms };
-            // Record the journal's secret key now rather than at the activation, so that `tx.new_id()` in subscribers
-            // can use the key during the trial. That is safe on a single node, since no older build runs at the same
-            // time.
-            let mut writes = self.commands.secrets.writes(supported).await?;
+            let mut writes = Writes::default();
             writes.put(key, Bytes::from(trial.encode_to_vec()));
             self.commit(writes, None).await?;
         }
@@ -126,10 +116,10 @@ impl SingleNodeUpgrade {
     }
 
     /// Activates the newest version that this build supports, without regard to the trial.
-    pub(super) async fn activate(&self) -> Result<(), Fault> {
+    async fn activate(&self) -> Result<(), Fault> {
         let engine = self.commands.node.journal.engine();
-        let writes = activation_writes(&self.commands, engine.supported).await?;
-        self.commit(writes, Some(Directive::RaiseEngine { to: engine.supported })).await?;
+        let directive = Directive::RaiseEngine { to: engine.supported };
+        self.commit(Writes::default(), Some(directive)).await?;
         tracing::info!(
             from = engine.active,
             to = engine.supported,
@@ -145,4 +135,11 @@ impl SingleNodeUpgrade {
             verdict => Err(Fault::internal(format!("the engine rejected the effect: {verdict:?}"))),
         }
     }
+}
+
+/// True if the node supports a version that is not active, and to which the opening of its session does not raise the
+/// journal. After a start with a full disk, that opening is still to come.
+fn has_newer_version(node: &NodeContext) -> bool {
+    let engine = node.journal.engine();
+    engine.supported > engine.active.max(OLDEST_WRITTEN_ENGINE_VERSION)
 }

@@ -1,5 +1,5 @@
 //! The first stage of the start. It starts the supervisor, opens the databases of the tables, makes the node's context,
-//! and opens the node's session in the journal.
+//! and opens the node's session in the journal. That also raises the engine version of a new or an old journal.
 
 use std::sync::Arc;
 
@@ -55,11 +55,7 @@ impl Starting {
             &assembly.wiring.indexes,
             stage,
         );
-        let commands = opening.await.map_err(journal_fault)?;
-        if let Some(salt) = self.saga_id_salt {
-            commands.saga_salt.choose(salt);
-        }
-        Ok(commands)
+        opening.await.map_err(journal_fault)
     }
 
     async fn open_tables(&mut self, supervisor: &Arc<Supervisor>) -> Result<(), StartError> {
@@ -89,6 +85,7 @@ impl Starting {
             host: host.clone(),
             journal: journal.clone(),
             limits: self.limits.clone(),
+            saga_id_salt: self.saga_id_salt,
             deadlines,
             peers: self.parts.peers.clone(),
             locate: self.parts.locate,

@@ -15,7 +15,6 @@ use crate::applications::shards::identity;
 use crate::command::Commands;
 use crate::maintenance::people::{check_root_keys, erase_again};
 use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
-use crate::maintenance::upgrades::new_journal::activate_version;
 use crate::views::copies::Recovery;
 
 /// What the next stage, `resume`, needs from this one.
@@ -51,16 +50,13 @@ impl Starting {
         Ok(Restored { recovery, before_erasures })
     }
 
-    /// Checks that this program may use the journal, and makes the changes that a new or a restored journal needs.
+    /// Checks that this program may use the journal, and makes the changes that a restored journal needs.
     /// Returns the value for [`Restored::before_erasures`].
     async fn prepare_journal(&mut self, commands: &Arc<Commands>) -> Result<Option<Offset>, Fault> {
         let journal = &*self.parts.journal;
         let data_dir = self.parts.data_dir.as_deref();
         let catalog = &self.assembly.catalog;
 
-        // On a new journal, activate a newer engine version if all members support one. This comes first, since the
-        // engine version decides which records the later steps may write.
-        Box::pin(activate_version(commands)).await?;
         // Fail if this node's root keys cannot decrypt the personal data in the journal. This must happen before the
         // node encrypts anything, and so before the erasures below.
         check_root_keys(commands).await?;

@@ -21,7 +21,6 @@ use catga_host::BoxFuture;
 
 use super::cron::Cron;
 use super::{CheckedSchedule, ScheduleRecord, key};
-use crate::base::context::Feature;
 use crate::base::error_texts::shortened;
 use crate::base::race::unless;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
@@ -60,7 +59,6 @@ impl CheckedSchedule {
         let mut started_ms = None;
         let changes = journal.watch_records(key.as_str());
         commands.pauses.notify_on_change(&changes);
-        commands.node.activated(Feature::Jobs).await;
 
         loop {
             let (offset, mut record) = ScheduleRecord::read(journal, &key).await?;

@@ -7,7 +7,6 @@ use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
 
 use super::owner::Owner;
 use super::run::{Unhandled, permanent, transient};
-use crate::base::context::Feature;
 use crate::command::effect::Author;
 use crate::command::sends::names::Replaced;
 use crate::command::sends::{Cause, SendOrigin};
@@ -50,18 +49,9 @@ impl Author for DeliveryAuthor<'_> {
         fault.into()
     }
 
-    /// Waits until the cluster has activated the features that `tx` uses, which may take until a rolling upgrade ends.
-    /// Failing instead would turn events into dead letters during the upgrade.
-    async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unhandled> {
-        // A transaction that already has a fault fails at once, since no upgrade can help it.
+    /// Fails if the transaction already has a fault.
+    async fn admit_tx(&self, tx: &Tx) -> Result<(), Unhandled> {
         drop(tx.finish_in_place()?);
-
-        if tx.has_sends() {
-            self.owner.activated(Feature::Jobs).await.map_err(Unhandled::Stopped)?;
-        }
-        if tx.has_boundaries() {
-            self.owner.activated(Feature::Forgetting).await.map_err(Unhandled::Stopped)?;
-        }
         Ok(())
     }
 

@@ -30,7 +30,6 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::pause::resting;
 use super::target::{DeliveryOrigin, SubscriptionTarget};
 use crate::SubscriberState;
-use crate::base::context::Feature;
 use crate::base::race::race;
 use crate::base::supervisor::Work;
 use crate::command::Commands;
@@ -200,16 +199,6 @@ impl Owner {
 
     pub(crate) fn host(&self) -> &dyn Host {
         &*self.commands.node.host
-    }
-
-    /// Waits until `feature` is active in the cluster, as after a rolling upgrade. Fails if the epoch ends first.
-    pub(super) async fn activated(&self, feature: Feature) -> Result<(), StopReason> {
-        // Return early if the feature is active. During a shutdown `stopped` is ready at once and would win the race
-        // below, so a running delivery could not complete.
-        if self.commands.node.has(feature) {
-            return Ok(());
-        }
-        race(self.stopped(), self.commands.node.activated(feature)).await
     }
 
     /// Sleeps for `time`, or until an operator asks to retry at once. Fails if the epoch ends first.

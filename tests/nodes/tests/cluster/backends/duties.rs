@@ -13,13 +13,12 @@ use futures_util::future::join;
 use crate::backends::shared::Kind::{Api, Worker};
 use crate::backends::shared::{SECOND, start, start_node};
 
-/// Starts the cluster with the engine version that has the agenda.
+/// Starts the cluster, and waits until a node owns the agenda.
 async fn start_with_agenda(
     host: &Arc<VirtualHost>,
     kinds: [crate::backends::shared::Kind; 3],
 ) -> (TestCluster, [Node; 3], Runs) {
     let started = start(host, kinds).await;
-    started.0.peers().set_engine_version(catga::ENGINE_VERSION);
     host.sleep(2 * SECOND).await;
     started
 }
@@ -126,7 +125,6 @@ fn a_delay_at_a_follower_is_not_shortened_by_a_slow_link() {
 fn a_schedule_fires_once_on_one_of_the_workers() {
     run(1, async |host| {
         let (cluster, runs) = (TestCluster::in_memory(&host), Runs::default());
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let mut nodes = vec![start_node(&cluster, 0, Api, &runs).await];
         for number in [1, 2] {
             let builder = worker(NAMES[number], &runs).balanced();

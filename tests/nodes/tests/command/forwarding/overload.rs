@@ -169,7 +169,6 @@ fn overloaded_follower_passes_retries() {
 #[test]
 fn overloaded_node_rejects_only_new_sagas() {
     catga_testkit::run(6, async |host| {
-        // A single node, since the cluster in memory runs an engine version without sagas.
         let mut limits = Limits::default();
         small("", &mut limits);
         let workers = Workers { host: host.clone(), free: Semaphore::new(10) };

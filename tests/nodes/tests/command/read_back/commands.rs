@@ -77,10 +77,6 @@ fn carts() -> Builder {
     stock_reader().service(|n| Carts { _total: n.projection() })
 }
 
-async fn all_started(cluster: &TestCluster, engine: u32) -> [Node; 3] {
-    cluster.start_all_with(|_| carts(), |config| config.engine_version_max(engine)).await
-}
-
 #[tokio::test]
 async fn commands_with_maps_and_sets_are_equal() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -112,12 +108,7 @@ async fn commands_with_maps_and_sets_are_equal() {
 fn command_has_the_same_answer_at_every_node() {
     catga_testkit::run(1, async |test| {
         let cluster = TestCluster::on_raft(&test, 1, 3);
-        let nodes = all_started(&cluster, catga::ENGINE_VERSION).await;
-        let raised = || {
-            let active = |node: &Node| node.cluster().status().engine.active;
-            nodes.iter().all(|node| active(node) == catga::ENGINE_VERSION)
-        };
-        cluster.wait_until("all use the newest engine version", raised).await;
+        let nodes = cluster.start_all(|_| carts()).await;
         let open = |unreadable| {
             let ip = "10.0.0.1".parse().expect("an address");
             Open { cart: "ann".into(), origin: Origin { ip, number: u128::MAX, unreadable } }
@@ -132,41 +123,5 @@ fn command_has_the_same_answer_at_every_node() {
         for node in &nodes {
             assert_eq!(node.ask(Sum).after(nodes[2].position()).await, Ok(2));
         }
-    });
-}
-
-#[test]
-fn key_keeps_its_answer_after_an_upgrade() {
-    catga_testkit::run(2, async |test| {
-        let cluster = TestCluster::on_raft(&test, 2, 3);
-        let mut nodes = all_started(&cluster, 2).await;
-        // Single elements have only one order.
-        let place = || Place {
-            cart: "ann".into(),
-            items: HashMap::from([("PROD-1".into(), HashSet::from([7]))]),
-            tags: HashSet::new(),
-            more: HashMap::new(),
-        };
-        assert_eq!(nodes[0].send(place()).key("former").await, Ok(7));
-        // The old engine version compares bytes, which differ here.
-        let many = super::commands::place;
-        assert_eq!(nodes[0].send(many()).key("many").await, Ok(SUM));
-        assert_eq!(mismatch(nodes[1].send(many()).key("many").await), Outcome::Unknown);
-        for number in 0..3 {
-            cluster.restart(&mut nodes, number, carts(), cluster.config(number)).await;
-            for node in &nodes {
-                assert_eq!(node.send(place()).key("former").await, Ok(7));
-                assert_eq!(node.send(place()).key("between").await, Ok(7));
-            }
-        }
-        let active = |node: &Node| node.cluster().status().engine.active;
-        let raised = || nodes.iter().all(|node| active(node) == catga::ENGINE_VERSION);
-        cluster.wait_until("all use the newest engine version", raised).await;
-        for node in &nodes {
-            assert_eq!(node.send(place()).key("former").await, Ok(7));
-            assert_eq!(node.send(place()).key("between").await, Ok(7));
-            assert_eq!(node.send(many()).key("later").await, Ok(SUM));
-        }
-        assert_eq!(nodes[0].ask(Sum).after(nodes[2].position()).await, Ok(4));
     });
 }

@@ -106,27 +106,6 @@ fn a_command_keeps_its_ids_at_the_next_leader() {
     });
 }
 
-#[test]
-fn after_an_upgrade_only_the_ids_of_earlier_events_stay_public() {
-    run(1, async |host| {
-        let settle = || host.sleep(Duration::from_secs(1));
-        let former = Links::default();
-        let node = start(&host, former.builder(), FORMER_ENGINE).await;
-        order(&node, "earlier").await;
-        settle().await;
-        node.shutdown().await;
-        let links = Links::default();
-        let node = start(&host, links.builder(), ENGINE_VERSION).await;
-        settle().await;
-        deliver_again(&node).await;
-        order(&node, "later").await;
-        settle().await;
-        let mailed = links.mailed.lock();
-        assert_eq!(mailed["earlier"], former.mailed.lock()["earlier"]);
-        assert!(mailed["earlier"].is_public && !mailed["later"].is_public, "{mailed:?}");
-    });
-}
-
 /// What the build that wrote `tests/golden/journal-secret` has answered.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Seen {

@@ -9,11 +9,11 @@ fn the_disk_is_the_same_for_any_password() {
     let disk_after = |secret: &'static str, is_password: bool| {
         run(1, async |host| {
             if is_password {
-                let node = start(&host, users(), ENGINE_VERSION).await;
+                let node = start(&host, users()).await;
                 node.send(register(secret)).key("k").await.expect("registered");
                 node.shutdown().await;
             } else {
-                let node = start(&host, private::users(), ENGINE_VERSION).await;
+                let node = start(&host, private::users()).await;
                 node.send(private::register(secret)).key("k").await.expect("registered");
                 node.shutdown().await;
             }
@@ -28,7 +28,6 @@ fn the_disk_is_the_same_for_any_password() {
 fn a_password_reaches_the_leader_and_a_retry_compares_only_the_other_fields() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
-        cluster.peers().set_engine_version(ENGINE_VERSION);
         let nodes = cluster.start_all(|_| users()).await;
         let first = nodes[1].send(register("sesame")).key("k").await.expect("registered");
         assert_eq!(first.length, 6);
@@ -107,7 +106,7 @@ impl Careless {
 #[test]
 fn an_event_a_reply_a_send_and_a_saga_refuse_a_password() {
     run(1, async |host| {
-        let node = start(&host, users().service(|_| Careless), ENGINE_VERSION).await;
+        let node = start(&host, users().service(|_| Careless)).await;
         let mut faults = vec![fault(node.send(Onboard { password: "sesame".into() }).await)];
         for place in [Place::Event, Place::Reply, Place::Send] {
             faults.push(fault(node.send(Store { password: "sesame".into(), place }).await));

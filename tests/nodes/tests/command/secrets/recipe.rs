@@ -293,7 +293,6 @@ async fn links_and_sessions_expire_and_their_streams_end() {
 fn a_node_that_is_behind_knows_a_new_password_a_new_session_and_a_logout() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let nodes = cluster.start_all(|_| accounts()).await;
         let [leader, _, behind] = nodes.each_ref().map(Browser::of);
         let catch_up = async || {

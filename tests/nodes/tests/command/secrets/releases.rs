@@ -20,55 +20,32 @@ async fn records_plain_hash(node: &Node) -> bool {
 }
 
 #[test]
-fn private_fields_get_a_keyed_hash_after_a_rollout_and_all_keys_keep_their_answers() {
+fn private_fields_get_a_keyed_hash_on_every_node() {
     run(1, async |host| {
         let cluster = TestCluster::on_raft(&host, 1, 3);
-        let mut nodes = cluster
-            .start_all_with(|_| private::users(), |config| config.engine_version_max(FORMER_ENGINE))
-            .await;
-        let earlier =
-            nodes[0].send(private::register("4111")).key("earlier").await.expect("registered");
-        for number in 0..3 {
-            assert!(records_plain_hash(&nodes[0]).await, "an older member must know the hash");
-            cluster.restart(&mut nodes, number, private::users(), cluster.config(number)).await;
-        }
-        let is_upgraded = |node: &Node| node.cluster().status().engine.active == ENGINE_VERSION;
-        cluster.wait_until("the version is active", || nodes.iter().all(is_upgraded)).await;
-        let later =
-            nodes[0].send(private::register("4111")).key("later").await.expect("registered");
+        let nodes = cluster.start_all(|_| private::users()).await;
+        let answer = nodes[0].send(private::register("4111")).key("k").await.expect("registered");
         for node in &nodes {
             assert!(!records_plain_hash(node).await);
-            for (key, answer) in [("earlier", earlier), ("later", later)] {
-                assert_eq!(node.send(private::register("4111")).key(key).await, Ok(answer));
-                let other_card = node.send(private::register("5500")).key(key).await;
-                assert_eq!(fault(other_card).code(), FaultCode::PayloadMismatch);
-            }
+            assert_eq!(node.send(private::register("4111")).key("k").await, Ok(answer));
+            let other_card = node.send(private::register("5500")).key("k").await;
+            assert_eq!(fault(other_card).code(), FaultCode::PayloadMismatch);
         }
-    });
-}
-
-#[test]
-fn a_single_node_records_plain_hashes_while_it_can_be_rolled_back() {
-    run(1, async |host| {
-        start(&host, private::users(), FORMER_ENGINE).await.shutdown().await;
-        let node = start(&host, private::users(), ENGINE_VERSION).await;
-        host.sleep(Duration::from_secs(1)).await;
-        assert!(records_plain_hash(&node).await);
     });
 }
 
 #[test]
 fn a_key_keeps_its_answer_when_a_release_changes_the_type_of_the_field() {
     run(1, async |host| {
-        let node = start(&host, private::users(), ENGINE_VERSION).await;
+        let node = start(&host, private::users()).await;
         let of_private =
             node.send(private::register("sesame")).key("private").await.expect("registered");
         node.shutdown().await;
-        let node = start(&host, plain::users(), ENGINE_VERSION).await;
+        let node = start(&host, plain::users()).await;
         assert_eq!(node.send(plain::register("sesame")).key("private").await, Ok(of_private));
         let of_plain = node.send(plain::register("sesame")).key("plain").await.expect("registered");
         node.shutdown().await;
-        let node = start(&host, password::users(), ENGINE_VERSION).await;
+        let node = start(&host, password::users()).await;
         assert_eq!(node.send(password::register("sesame")).key("private").await, Ok(of_private));
         assert_eq!(node.send(password::register("sesame")).key("plain").await, Ok(of_plain));
     });

@@ -2,40 +2,6 @@
 
 use super::*;
 
-/// The limit applies to new commands only, and to the keys of engine versions that hold them in memory.
-#[test]
-fn lower_key_limit_keeps_existing_keys() {
-    catga_testkit::run(3, async |host| {
-        let start = async |keys| {
-            let mut limits = Limits::default();
-            limits.keys = keys;
-            let builder = Catga::builder().name("node1").host(host.clone()).limits(limits);
-            let builder = builder.service(|n| Orders { book: n.projection() });
-            builder
-                .data_dir(DataDir::new(DATA).engine_version_max(4))
-                .start()
-                .await
-                .expect("it starts")
-        };
-        let send =
-            async |node: &Node, key| node.send(CreateOrder::for_customer("ann")).key(key).await;
-        let node = start(10).await;
-        let mut orders = Vec::new();
-        for key in ["a", "b", "c"] {
-            orders.push(send(&node, key).await.expect("there is room"));
-        }
-        host.power_cut().await;
-        let node = start(1).await;
-        assert_all(&node, &orders).await;
-        assert_eq!(send(&node, "c").await.as_ref(), Ok(&orders[2]));
-        let refused = send(&node, "d").await;
-        assert!(refused.is_err_and(|failure| {
-            let Failure::Fault(fault) = failure else { return false };
-            fault.code() == FaultCode::KeysExhausted && fault.message().contains("limits.keys")
-        }));
-    });
-}
-
 #[test]
 fn keys_expire_on_an_idle_node() {
     catga_testkit::run(4, async |host| {
@@ -79,17 +45,5 @@ fn keys_on_disk_have_no_limit_and_each_has_its_time() {
             let refused = send(50).remembered(time).await.expect_err("it is out of range");
             assert!(refused.to_string().contains("from 1 ms to 30 days"), "{refused}");
         }
-    });
-}
-
-#[test]
-fn a_time_for_a_key_is_refused_until_the_engine_version_has_it() {
-    catga_testkit::run(4, async |host| {
-        let dir = DataDir::new(DATA).engine_version_max(4);
-        let node = start_as(&host, "node1", dir).await.expect("it starts");
-        let send = node.send(CreateOrder::for_customer("ann")).key("k");
-        let refused = send.remembered(Duration::from_secs(9)).await.expect_err("not yet");
-        let fault = refused.fault().map(|fault| (fault.code(), fault.outcome()));
-        assert_eq!(fault, Some((FaultCode::UpgradePending, Outcome::NotExecuted)));
     });
 }

@@ -292,7 +292,6 @@ fn a_renamed_step_is_found_by_its_upcast_compensation() {
 fn nodes_without_the_handler_join_a_saga_of_another_version_or_know_that_they_cannot() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let office =
             Office { partner: Partner::new(&host), function: function!(|_, _, _| REFUSED) };
         let worker = Catga::builder().service(|_| office).service(|_| new::Till).balanced();

@@ -42,7 +42,6 @@ fn a_node_that_leads_again_wakes_the_sagas_of_the_leader_in_between() {
             let office = Office { partner: partner.clone(), function };
             Catga::builder().service(|_| office)
         };
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let nodes = cluster.start_all(release).await;
         host.advance(2 * MINUTE).await;
         cluster.log().elect(Some(1));

@@ -74,7 +74,6 @@ fn either_name_continues_at_the_offsets_of_the_other() {
 fn new_name_waits_while_a_balanced_node_runs_the_former() {
     catga_testkit::run(2, async |host| {
         let cluster = TestCluster::in_memory(&host);
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let on =
             |it: usize, builder: Builder| builder.name(NAMES[it]).host(host.clone()).balanced();
         let mut nodes = cluster
@@ -94,7 +93,6 @@ fn new_name_waits_while_a_balanced_node_runs_the_former() {
 fn two_names_that_begin_at_an_empty_topic_run_a_message_once() {
     catga_testkit::run(5, async |host| {
         let (cluster, topic) = (TestCluster::in_memory(&host), topic_of("commands", &[]));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let on = |it: usize| ledger().name(NAMES[it]).host(host.clone()).balanced();
         let mut nodes = cluster.start_all(on).await;
         for (it, name) in [(1, IN), (2, "new"), (1, IN)] {

@@ -107,7 +107,6 @@ fn successor_gets_each_event_that_neither_has_processed_once() {
 fn subscriber_of_another_balanced_node_has_an_owner() {
     catga_testkit::run(53, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let subscribers: [&[&str]; 3] = [&[], &["ship"], &[]];
         let nodes =
             cluster.start_all(|it| parcels(&probe, NAMES[it], subscribers[it]).balanced()).await;

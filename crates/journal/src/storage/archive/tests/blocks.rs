@@ -64,8 +64,7 @@ async fn readers_and_manifests_from_before_a_compression_stay_valid() {
     let opened = fixture.open(&oldest.manifest()).expect("opened");
     assert!(opened.ends_within_block());
     let other = Bytes::from_static(b"another record");
-    let next =
-        opened.append([Ok(other.clone())].into_iter(), Form::Blocks).await.expect("appended");
+    let next = opened.append([Ok(other.clone())].into_iter()).await.expect("appended");
     let next = fixture.open(&next.manifest()).expect("opened");
     let read = [300, 301].map(|offset| next.read(Offset(offset)).expect("a record"));
     assert_eq!(read, [record(300), other]);
@@ -78,7 +77,7 @@ async fn records_of_any_size_are_read() {
     let sizes = [9, BLOCK_BYTES - 24, 0, BLOCK_BYTES, 9, BLOCK_BYTES_MAX - 24, 9, BLOCK_BYTES_MAX];
     let sizes = sizes.into_iter().chain([0; 2000]);
     let records = Vec::from_iter(sizes.map(|size| Bytes::from(vec![7; size as usize])));
-    let archive = fixture.empty().append(records.iter().cloned().map(Ok), Form::Blocks).await;
+    let archive = fixture.empty().append(records.iter().cloned().map(Ok)).await;
     let archive = fixture.open(&archive.expect("appended").manifest()).expect("opened");
     let scanned = archive.records_after(Offset::ZERO).map(|next| next.expect("a record").1);
     assert!(scanned.eq(records.iter().cloned()));

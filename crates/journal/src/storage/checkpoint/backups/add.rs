@@ -1,13 +1,16 @@
 //! The steps of one backup: its pieces, the list of erased people, and last its manifest.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use catga_core::{Fault, NodeName, Timestamp};
 
 use super::catalog::Catalog;
-use super::manifest::{BackupManifest, Format};
+use super::manifest::BackupManifest;
 use super::store::{BackupStore, PROBE, file_name};
+use super::stored_piece::StoredPiece;
 use super::upload::Upload;
-use super::{Backup, BackupError, erased_lists, sweep, whole_files};
+use super::{Backup, BackupError, erased_lists, sweep};
 use crate::ObjectError;
 use crate::storage::checkpoint::manifest::Manifest;
 use crate::storage::checkpoint::outgoing::OutgoingPieces;
@@ -24,7 +27,6 @@ pub(crate) struct BackupOrigin {
     pub(crate) begun: Timestamp,
     /// When its checkpoint was complete.
     pub(crate) at: Timestamp,
-    pub(crate) engine_version: u32,
     pub(crate) bookmark: Option<Bytes>,
     pub(crate) stamp: Option<u64>,
 }
@@ -63,30 +65,58 @@ impl BackupStore {
         if self.is_directory() {
             self.files.create_dir(&dir).await.at(&dir)?;
         }
-        if new.format == Format::WholeFiles {
-            whole_files::copy_all(self, &mut source, &mut new, check_cancelled).await?;
-            new.lacking.extend(self.options.attached.iter().map(|(name, _)| name.clone()));
-        } else {
-            let period = |at: Timestamp| at.as_millis() / LISTING_INTERVAL_MS;
-            let is_listing_due = base.as_ref().is_some_and(|it| period(it.at) != period(origin.at));
-            let mut upload = Upload::new(self, new.number, base, check_cancelled);
-            upload.check_base(is_thorough || is_listing_due)?;
-            upload.run(&mut source, &mut new).await?;
-        }
+        let period = |at: Timestamp| at.as_millis() / LISTING_INTERVAL_MS;
+        let is_listing_due = base.as_ref().is_some_and(|it| period(it.at) != period(origin.at));
+        let mut upload = Upload::new(self, new.number, base, check_cancelled);
+        upload.check_base(is_thorough || is_listing_due)?;
+        upload.run(&mut source, &mut new).await?;
         drop(source);
-        if self.is_directory() {
-            // A crashed process may have left directory entries that are not durable.
-            self.files.sync_dir(&dir).await.at(&dir)?;
+        if let Err(error) = self.complete(&mut new, &catalog).await {
+            if matches!(error, BackupError::File(_)) {
+                self.remove_pieces_of_failed_attempts(new.number, &new.stored().collect()).await;
+            }
+            return Err(error);
         }
-        // Written before the manifest, so that every complete backup has the list.
-        new.erased = erased_lists::merge(self, self.options.erased.clone()).await?;
-        catalog.write(self).await?;
-        self.publish(&new).await?;
         catalog.push(&new);
         if is_thorough {
             catalog.warn_of_other_journals(&self.dir, new.manifest.incarnation);
         }
         Ok(AddedBackup { backup: new.backup(), catalog, is_sweep_due })
+    }
+
+    /// Makes the stored pieces of `new` a backup.
+    async fn complete(
+        &self,
+        new: &mut BackupManifest,
+        catalog: &Catalog,
+    ) -> Result<(), BackupError> {
+        if self.is_directory() {
+            // A crashed process may have left directory entries that are not durable.
+            let dir = self.pieces_dir();
+            self.files.sync_dir(&dir).await.at(&dir)?;
+        }
+        // Written before the manifest, so that every complete backup has the list.
+        new.erased = erased_lists::merge(self, self.options.erased.clone()).await?;
+        catalog.write(self).await?;
+        self.publish(new).await
+    }
+
+    /// Removes the pieces of earlier attempts at the backup `number`, except those that the next attempt can use. They
+    /// would fill the volume of a directory. In a bucket, they look like those of a running backup, and stay.
+    pub(super) async fn remove_pieces_of_failed_attempts(
+        &self,
+        number: u64,
+        usable: &BTreeSet<StoredPiece>,
+    ) {
+        if !self.is_directory() {
+            return;
+        }
+        for piece in self.stored_pieces().unwrap_or_default().difference(usable) {
+            if piece.born == number {
+                // The error of the backup matters more.
+                let _ = self.delete(&piece.object()).await;
+            }
+        }
     }
 
     fn empty_manifest(
@@ -95,11 +125,8 @@ impl BackupStore {
         manifest: Manifest,
         origin: &BackupOrigin,
     ) -> BackupManifest {
-        // No earlier build reads a bucket.
-        let is_old = self.is_directory() && origin.engine_version < catga_engine::COMPACT_STORAGE;
         BackupManifest {
             number,
-            format: if is_old { Format::WholeFiles } else { Format::Lists },
             cluster: origin.cluster.clone(),
             node: origin.node.clone(),
             at: origin.at,

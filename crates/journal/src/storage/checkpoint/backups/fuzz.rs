@@ -1,21 +1,20 @@
 use catga_core::{NodeName, Timestamp};
 use catga_fuzz::{Choices, allocated};
 
-use super::manifest::{BackupManifest, Format};
+use super::manifest::BackupManifest;
 use super::stored_piece::{PieceKind, StoredPiece};
 use crate::storage::checkpoint::fuzz::formats::manifest;
 
 fn backup(choices: &mut Choices<'_>) -> BackupManifest {
-    let (manifest, has_lists) = (manifest(choices), choices.flip());
+    let manifest = manifest(choices);
     let mut file = |kind| -> Vec<StoredPiece> {
-        let count = if has_lists { 1 + choices.below(3) } else { 1 };
+        let count = 1 + choices.below(3);
         (0..count)
             .map(|_| StoredPiece::of_bytes(kind, &[choices.byte()], choices.number()))
             .collect()
     };
     BackupManifest {
         number: 1,
-        format: if has_lists { Format::Lists } else { Format::WholeFiles },
         files: manifest.pieces().iter().map(|piece| file(PieceKind::of(piece))).collect(),
         attached: vec![("view".to_owned(), file(PieceKind::Attached))],
         manifest,

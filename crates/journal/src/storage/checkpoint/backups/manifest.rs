@@ -13,7 +13,6 @@ use crate::storage::checkpoint::manifest::{Manifest, Piece};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BackupManifest {
     pub(super) number: u64,
-    pub(super) format: Format,
     pub(super) cluster: String,
     pub(super) node: NodeName,
     pub(super) at: Timestamp,
@@ -25,24 +24,16 @@ pub(crate) struct BackupManifest {
     /// Further files, by name.
     pub(super) attached: Vec<(String, Vec<StoredPiece>)>,
     pub(super) lacking: Vec<String>,
-    /// The number of people in the list of erased people when the backup was made. It is 0 in the
-    /// backups of builds that did not record it.
+    /// The number of people in the list of erased people when the backup was made. It is 0 if the
+    /// stored manifest lacks it.
     pub(super) erased: u64,
     /// True if later backups may thin it out.
     pub(super) is_thinned: bool,
     /// Where a log on a server continues after the checkpoint.
     pub(super) bookmark: Option<Bytes>,
-    /// The [stamp](crate::Journal::stamp) of the last effect; none in the backups of builds that did not record it.
+    /// The [stamp](crate::Journal::stamp) of the last effect; none if the stored manifest lacks it.
     pub(super) stamp: Option<u64>,
     pub(super) holds_jobs: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
-    /// Each file is one piece.
-    WholeFiles,
-    /// Each file is a list of pieces. Builds before engine version 6 reject it, since they find no whole files.
-    Lists,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -59,6 +50,7 @@ struct BackupMessage {
     new_bytes: u64,
     #[prost(bytes = "bytes", tag = "6")]
     manifest: Bytes,
+    /// In place of `files`, in a backup from before engine version 6: each file is one piece.
     #[prost(message, repeated, tag = "7")]
     whole_files: Vec<PieceMessage>,
     #[prost(uint64, tag = "8")]
@@ -139,12 +131,6 @@ impl BackupManifest {
             name: name.to_owned(),
             pieces: encode_pieces(pieces),
         };
-        let (whole_files, files) = match self.format {
-            Format::WholeFiles => (encode_pieces(&self.files.concat()), Vec::new()),
-            Format::Lists => {
-                (Vec::new(), self.files.iter().map(|it| file("", it)).collect::<Vec<_>>())
-            }
-        };
         let message = BackupMessage {
             cluster: self.cluster.clone(),
             node: self.node.as_str().to_owned(),
@@ -152,9 +138,9 @@ impl BackupManifest {
             new_pieces: self.new.0,
             new_bytes: self.new.1,
             manifest: self.manifest.encode(),
-            whole_files,
+            whole_files: Vec::new(),
             erased: self.erased,
-            files,
+            files: self.files.iter().map(|pieces| file("", pieces)).collect(),
             attached: self
                 .attached
                 .iter()
@@ -174,7 +160,6 @@ impl BackupManifest {
         let message = BackupMessage::decode(bytes).ok()?;
         let mut backup = Self {
             number,
-            format: if message.files.is_empty() { Format::WholeFiles } else { Format::Lists },
             cluster: message.cluster,
             node: NodeName::new(message.node),
             at: Timestamp::from_millis(message.at_ms),

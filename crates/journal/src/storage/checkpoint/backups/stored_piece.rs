@@ -1,14 +1,9 @@
 use std::fmt;
-use std::path::Path;
 
-use catga_host::File;
 use sha2::{Digest, Sha256};
 
 use super::store::PIECES;
 use crate::storage::checkpoint::manifest::Piece;
-use crate::storage::segment::{AtPath, SegmentError};
-
-pub(super) const READ: usize = 256 << 10;
 
 /// The maximum size of a piece in a list. One request carries it, and a backup holds one in memory.
 pub(super) const PIECE_BYTES: u64 = 4 << 20;
@@ -22,7 +17,8 @@ pub(super) struct StoredPiece {
     pub(super) kind: PieceKind,
     pub(super) length: u64,
     pub(super) hash: [u8; 32],
-    /// The number of the backup that has stored it, so that a deleted name is never needed again. Zero for a whole file.
+    /// The number of the backup that has stored it, so that a deleted name is never needed again. Zero in a
+    /// backup from before engine version 6.
     pub(super) born: u64,
 }
 
@@ -70,26 +66,6 @@ impl PieceKind {
 }
 
 impl StoredPiece {
-    /// Hashes a piece of `length` bytes in `file`.
-    pub(super) fn of_file(
-        kind: PieceKind,
-        file: &dyn File,
-        path: &Path,
-        length: u64,
-    ) -> Result<Self, SegmentError> {
-        let mut hasher = Sha256::new();
-        let mut buffer = vec![0; READ];
-        let mut at = 0;
-        while at < length {
-            let rest = usize::try_from(length - at).unwrap_or(usize::MAX);
-            let part = &mut buffer[..rest.min(READ)];
-            file.read_at(part, at).at(path)?;
-            hasher.update(&*part);
-            at += part.len() as u64;
-        }
-        Ok(Self { kind, length, hash: hasher.finalize().into(), born: 0 })
-    }
-
     pub(super) fn of_bytes(kind: PieceKind, bytes: &[u8], born: u64) -> Self {
         Self { kind, length: bytes.len() as u64, hash: Sha256::digest(bytes).into(), born }
     }

@@ -18,8 +18,10 @@ use super::catalog::Catalog;
 use super::cleanup::DAY_MS;
 use super::store::{BackupStore, PIECES, UNUSED, number};
 use super::stored_piece::StoredPiece;
-use super::whole_files::PART;
 use crate::storage::segment::{AtPath, FileKind, SegmentError};
+
+/// The extension of the files that an interrupted backup from before engine version 6 has left.
+const PART: &str = ".part";
 
 #[derive(Clone, PartialEq, Message)]
 struct UnusedMessage {

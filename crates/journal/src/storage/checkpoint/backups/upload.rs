@@ -127,14 +127,8 @@ impl<'a> Upload<'a> {
         new: &mut BackupManifest,
     ) -> Result<(), BackupError> {
         let stored = self.store_files(source, new).await;
-        // Earlier failures may have filled the volume. In a bucket, their pieces look like those of a running backup.
-        if matches!(&stored, Err(BackupError::File(_))) && self.store.is_directory() {
-            for piece in self.store.stored_pieces().unwrap_or_default().difference(&self.known) {
-                if piece.born == self.number {
-                    // The error of the backup matters more.
-                    let _ = self.store.delete(&piece.object()).await;
-                }
-            }
+        if matches!(&stored, Err(BackupError::File(_))) {
+            self.store.remove_pieces_of_failed_attempts(self.number, &self.known).await;
         }
         new.new = self.sent;
         stored
@@ -305,7 +299,7 @@ impl<'a> Upload<'a> {
 }
 
 /// The fault of a file of this node that has failed its check.
-pub(super) fn source_fault(error: SegmentError) -> Fault {
+fn source_fault(error: SegmentError) -> Fault {
     if !error.is_loss() {
         return storage_fault(error);
     }

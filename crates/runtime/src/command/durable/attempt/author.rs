@@ -62,9 +62,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Unproposed::NotAdmitted(fault)
     }
 
-    /// Waits at the `ReleaseGate` for the engine version that `tx` needs. The gate also holds back events that a node
-    /// of an older release cannot read.
-    async fn wait_for_upgrades(&self, tx: &Tx) -> Result<(), Unproposed> {
+    /// Waits at the `ReleaseGate`, which holds back events that a node of an older release cannot read.
+    async fn admit_tx(&self, tx: &Tx) -> Result<(), Unproposed> {
         let run = &*self.attempt.run;
         let gate = &run.path.commands.gate;
         gate.admit_tx(&run.call, tx, self.answer.is_ok()).await.map_err(Unproposed::NotAdmitted)

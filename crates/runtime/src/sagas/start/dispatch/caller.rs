@@ -19,7 +19,7 @@ use catga_journal::failpoints::Failpoint;
 
 use super::progress::{Input, Progress};
 use super::{KEY_BYTES_MAX, called_by_job};
-use crate::base::context::{Feature, check_incarnation};
+use crate::base::context::check_incarnation;
 use crate::base::race::unless;
 use crate::command::admission::call_context::{check_tenant, tenant_outside_key_scope};
 use crate::command::admission::job_keys::{JobMark, is_job};
@@ -212,8 +212,6 @@ impl<'a> Caller<'a> {
         call: &mut AdmittedCommand<'_>,
     ) -> Result<Option<Offer<'i>>, Fault> {
         let commands = &self.sagas.scheduler.commands;
-        // A cluster records no saga until all its members support jobs, so wait for that.
-        commands.node.wait_for(Feature::Jobs, call.until).await;
         commands.node.check_jobs()?;
         // Check that the key was not already used under a release in which this command's handler took a `Tx`.
         let writes_for_key = match key {
@@ -222,7 +220,7 @@ impl<'a> Caller<'a> {
         };
 
         let began = RunStart {
-            id_salt: commands.saga_salt.get(&*commands.node.journal).await?,
+            id_salt: commands.saga_salt.get(&commands.node).await?,
             id_shard: commands.node.shard_of_saga_ids().await?,
             input: command.into(),
             context: StoredContext::new(self.context, call.id),

@@ -18,7 +18,6 @@ use super::Inbox;
 use super::failed_message::{FAILED, FailedMessage};
 use super::intake::{InboxTarget, Intake};
 use super::rerun::DeadLetterRerun;
-use crate::base::context::Feature;
 use crate::base::dead_letter::own_event;
 use crate::base::race::{race, unless};
 use crate::base::work_error::WorkError;
@@ -186,15 +185,11 @@ pub(crate) async fn forget_settled(
 
 /// Returns the last failed message in `stream`, and the writes that let the journal forget it and all before it.
 ///
-/// Returns `None` if the journal cannot forget events, or if `stream` does not end with a failed message.
+/// Returns `None` if `stream` does not end with a failed message.
 async fn forgetting_writes(
     commands: &Commands,
     stream: &StreamName,
 ) -> Result<Option<(RecordedEvent, Writes)>, Fault> {
-    if !commands.node.has(Feature::Forgetting) {
-        return Ok(None);
-    }
-
     let page = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
     let last_event = page.events.into_iter().max_by_key(|event| event.meta.version);
     let Some(last_failed) = last_event.filter(|event| &*event.name == FAILED) else {

@@ -14,9 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use catga_core::Offset;
-use catga_engine::COMPACT_STORAGE;
 use catga_host::BoxFuture;
-use catga_journal::segment::PAYLOAD_MAX;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Checkpointer, Failures, retry_pause};
@@ -155,14 +153,6 @@ impl Checkpointer {
         let FinishedFile { file, is_lossy, shows_loss } = finished;
         let offset = Offset(proof.offset);
         let bytes = file.written();
-        // Refuse a file above `PAYLOAD_MAX` until the engine version `COMPACT_STORAGE` is active. Before that, the node
-        // may be rolled back to a release that cannot read such a file.
-        if bytes > PAYLOAD_MAX && self.journal.engine().active < COMPACT_STORAGE {
-            self.note_failure(
-                &"an earlier release cannot read more than 256 MiB: complete the upgrade",
-            );
-            return;
-        }
 
         self.is_lossy.store(is_lossy, Ordering::Relaxed);
         proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { self.build };
