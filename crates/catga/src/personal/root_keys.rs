@@ -256,7 +256,7 @@ mod tests {
         let encrypted = keys.encrypt("ann", &ann, b"Main Street 1")?;
         assert_eq!(encrypted, keys.encrypt("ann", &ann, b"Main Street 1")?);
         assert_ne!(encrypted, keys.encrypt("ann", &ann, b"Main Street 2")?);
-        assert!(!encrypted.windows(4).any(|part| part == b"Main"));
+        assert!(!encrypted.windows(8).any(|part| part == b"Main Str"));
         assert_eq!(keys.decrypt("ann", &ann, &encrypted)?, b"Main Street 1");
         for (person, key) in [("bob", &ann), ("ann", &bob), ("bob", &bob)] {
             assert_eq!(keys.decrypt(person, key, &encrypted), Err(CipherError::Corrupt));

@@ -91,7 +91,11 @@ async fn each_request_is_one_line_with_its_ids() {
                    trace_id=4bf92f3577b34da6a3ce929d0e0e4736 message_id=";
     assert!(lines[0].starts_with(created), "{}", lines[0]);
     assert!(lines[1].contains("status=400 trace_id="), "{}", lines[1]);
-    assert!(lines[2].starts_with("ERROR") && lines[2].contains("4711"), "{}", lines[2]);
+    assert!(
+        lines[2].starts_with("ERROR") && lines[2].contains("the secret is 4711"),
+        "{}",
+        lines[2]
+    );
     assert!(lines[3].contains("status=500"), "{}", lines[3]);
 }
 

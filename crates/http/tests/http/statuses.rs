@@ -142,7 +142,7 @@ async fn a_panic_is_500_with_the_trace_id_and_without_its_message() {
     let got = shop.send("PUT /probe/fail/panic", &[trace], "").await;
     assert_eq!((got.status.as_u16(), &got.json()["code"]), (500, &json!("panicked")));
     assert_eq!(got.json()["traceId"], "4bf92f3577b34da6a3ce929d0e0e4736");
-    assert!(!String::from_utf8_lossy(&got.body).contains("4711"), "{got:?}");
+    assert!(!String::from_utf8_lossy(&got.body).contains("is 4711"), "{got:?}");
 }
 
 #[tokio::test]

@@ -172,7 +172,8 @@ async fn sampled_events_are_read_by_the_tests_of_the_program() -> Result<(), Box
     for word in ["wrote", "kept"] {
         let sample = events(&["sample", "--into", into_text], &data);
         assert!(sample.status.success(), "{sample:?}");
-        assert_eq!(String::from_utf8(sample.stdout)?.matches(word).count(), 2);
+        let output = String::from_utf8(sample.stdout)?;
+        assert_eq!(output.lines().filter(|line| line.starts_with(word)).count(), 2, "{output}");
     }
     let id = Uuid::from_u128(7);
     let product_id = "pot".to_owned();

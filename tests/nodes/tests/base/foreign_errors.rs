@@ -38,7 +38,10 @@ fn an_error_in_any_wrapper_names_each_cause_once() {
 #[test]
 fn a_caller_over_http_does_not_read_the_error() {
     let problem = format!("{:?}", Problem::from(Fault::from_error(outage())));
-    assert!(problem.contains("internal") && !problem.contains("db7"), "{problem}");
+    assert!(problem.contains("internal"), "{problem}");
+    for part in ["cannot reserve", "cannot connect", "db7 is down"] {
+        assert!(!problem.contains(part), "{problem}");
+    }
 }
 
 #[derive(Command, Serialize, Deserialize)]

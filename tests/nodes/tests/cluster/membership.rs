@@ -133,7 +133,7 @@ fn join_times_out_when_no_peer_answers() {
             let began = tokio::time::Instant::now();
             let why = start().await.map(drop).expect_err("no node accepts it").to_string();
             assert!((ms(2_000)..ms(8_000)).contains(&began.elapsed()), "{:?}", began.elapsed());
-            assert!(why.contains("2s") && why.contains(said), "{why}");
+            assert!(why.contains("within 2s") && why.contains(said), "{why}");
             cluster.heal();
         };
         cut(&[(3, 0), (3, 1), (3, 2)], "node1:5001: it cannot be reached").await;

@@ -336,9 +336,9 @@ fn wrong_position_is_named_and_a_forgotten_saga_leaves_no_key_in_its_tree() {
         let mut limits = Limits::default();
         limits.ended_sagas = 5 * SECOND;
         let site = site(&host, post().limits(limits)).await;
-        let sent = site.nodes[0].send(Deliver("p-1".into())).key("d-1").principal("ann");
+        let sent = site.nodes[0].send(Deliver("p-1".into())).key("tour-1").principal("ann");
         sent.await.expect_err("there is no carrier");
-        let began = events(&site[0], "catga.saga/parcel.deliver/d-1/ann").await.remove(0);
+        let began = events(&site[0], "catga.saga/parcel.deliver/tour-1/ann").await.remove(0);
         let began: Position = began["position"].as_str().expect("set").parse().expect("valid");
         host.sleep(120 * SECOND).await;
         for (position, status, code) in [
@@ -356,7 +356,7 @@ fn wrong_position_is_named_and_a_forgotten_saga_leaves_no_key_in_its_tree() {
         assert_eq!(tree["gaps"], json!(["forgotten"]));
         assert_eq!(drawn(&tree)[..3], ["forgotten", " command", "  event parcel.moved"]);
         let root = json!([tree["causes"][0], tree["effects"][0]]).to_string();
-        assert!(!root.contains("ann") && !root.contains("d-1"), "{root}");
+        assert!(!root.contains("ann") && !root.contains("tour-1"), "{root}");
     });
 }
 

@@ -11,7 +11,6 @@ mod jobs;
 mod retention;
 mod retry_hints;
 mod tape;
-mod virtual_disk;
 
 use std::fs;
 use std::path::{Path, PathBuf};

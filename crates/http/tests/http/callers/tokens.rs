@@ -131,9 +131,9 @@ async fn an_outage_of_the_issuer_is_503_and_known_keys_hold_for_an_hour() {
     assert_eq!(got.json()["code"], "authentication-unavailable");
     let health = async || served.health().await;
     let reasons = health().await;
-    assert!(
-        reasons.contains("Degraded") && reasons.contains(" since 20") && reasons.contains("502")
-    );
+    for part in ["Degraded", " since 20", "the status 502"] {
+        assert!(reasons.contains(part), "{reasons}");
+    }
 
     issuer.publish(Some(vec![1]));
     served.skip_secs(10);

@@ -12,8 +12,7 @@ use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::invoices::*;
 use catga_tests::office::{HOUR, MINUTE, Refused, SECOND};
-
-use super::virtual_disk::{load_disk, save_disk};
+use catga_tests::{load_disk, save_disk};
 
 struct Repeats;
 

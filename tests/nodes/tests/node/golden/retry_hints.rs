@@ -12,9 +12,8 @@ use catga::{DataDir, FaultCode};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, run};
 use catga_tests::office::{HOUR, MINUTE, SECOND};
+use catga_tests::{load_disk, save_disk};
 use parking_lot::Mutex;
-
-use super::virtual_disk::{load_disk, save_disk};
 
 /// The wait for which the transient errors ask.
 const WAIT: Duration = Duration::from_mins(30);

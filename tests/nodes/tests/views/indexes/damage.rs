@@ -83,7 +83,9 @@ fn a_running_node_repairs_a_table_and_reads_one_order_meanwhile() {
         let (_, files) = save_four(&host).await;
         let node = start(&host, shop()).await;
         let table = files.iter().find(|file| !file.path.ends_with("manifest")).expect("a table");
-        let in_state = table.contents.windows(3).rposition(|bytes| bytes == b"bob");
+        // The value and the name of the next field, in MessagePack.
+        let needle = b"bob\xa5cents";
+        let in_state = table.contents.windows(needle.len()).rposition(|bytes| bytes == needle);
         host.disk().flip_bit(&table.path, in_state.expect("a state") as u64).expect("flipped");
 
         let order = node.states::<Order>().get(&2).await.expect("read").expect("it exists");

@@ -5,6 +5,7 @@
 use std::fs;
 
 use catga::DataDir;
+use catga_tests::{load_disk, save_disk};
 
 use super::*;
 
@@ -53,12 +54,7 @@ fn write(golden: &Path) {
         let cursor = page.expect("a page").next.expect("more pages");
         node.shutdown().await;
 
-        // The reserve is only free space.
-        for path in host.disk().paths().iter().filter(|path| !path.starts_with("/data/reserve")) {
-            let copy = golden.join(path.strip_prefix("/").expect("it is absolute"));
-            fs::create_dir_all(copy.parent().expect("a directory")).expect("created");
-            fs::write(copy, host.disk().contents(path).expect("a file")).expect("written");
-        }
+        save_disk(&host, golden);
         fs::write(golden.join("cursor.txt"), cursor).expect("written");
     });
 }
@@ -67,17 +63,7 @@ fn write(golden: &Path) {
 fn check(golden: &Path) -> bool {
     run(2, async |host| {
         host.set_build_id(1);
-        let mut unread = vec![PathBuf::from("data")];
-        while let Some(path) = unread.pop() {
-            let source = golden.join(&path);
-            if source.is_dir() {
-                let entries = fs::read_dir(source).expect("a directory");
-                unread.extend(entries.map(|entry| path.join(entry.expect("an entry").file_name())));
-            } else {
-                let contents = fs::read(source).expect("a file");
-                write_file(&host, &Path::new("/").join(path), &contents).await;
-            }
-        }
+        load_disk(&host, golden).await;
 
         FOLDED_ORDERS.set(0);
         let node = start_stored(&host).await;
