@@ -7,7 +7,7 @@ use catga::applications::{Export, Import, MemoryCalls, Shards};
 use catga::prelude::*;
 
 use crate::WAIT;
-use crate::saga_commands::shop::Served;
+use crate::saga_commands::billing::Served;
 use crate::visits::{CountVisit, Counted, Counter};
 
 contract! { VisitsApi: CountVisit }

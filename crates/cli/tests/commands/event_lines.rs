@@ -5,7 +5,7 @@ use std::fs;
 use catga::Catga;
 use serde_json::json;
 
-use crate::saga_commands::shop::Served;
+use crate::saga_commands::billing::Served;
 use crate::visits::Visits;
 
 #[tokio::test(flavor = "multi_thread")]

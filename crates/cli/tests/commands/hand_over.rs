@@ -8,7 +8,7 @@ use catga::applications::{Import, MemoryCalls};
 use catga::http::{AdminToken, Server};
 use catga::prelude::*;
 
-use crate::saga_commands::shop::{Pay, Served, Shop};
+use crate::saga_commands::billing::{Billing, Pay, Served};
 use crate::{TOKEN, json_of, wait_until_serving};
 
 contract! { BankApi: Pay }
@@ -33,7 +33,7 @@ impl Rent {
 async fn an_operator_hands_a_module_over() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
     let (data, new) = (dir.path().join("data"), dir.path().join("new"));
-    let monolith = Shop::default().builder().service(|_| Rent).data_dir(&*data).start().await?;
+    let monolith = Billing::default().builder().service(|_| Rent).data_dir(&*data).start().await?;
     monolith.send(PlanRent {}).await?;
     monolith.shutdown().await;
     let bank = Import::new("bank", MemoryCalls::new().of("shop")).contract::<BankApi>();
@@ -45,24 +45,24 @@ async fn an_operator_hands_a_module_over() -> Result<(), Box<dyn Error>> {
         .drain_on(std::future::pending());
     tokio::spawn(server.run());
     wait_until_serving(&node).await;
-    let shop = Served(node);
+    let billing = Served(node);
 
-    shop.prints("backup", "backup 1 ");
-    shop.fails("imports hand-over bnak", "does not import `bnak`");
-    shop.fails("imports hand-over bank", "--with-sends none");
-    shop.fails("imports hand-over bank --with-sends interests", "matches a send");
-    let text = shop.run("imports hand-over bank --with-sends fee&tax --with-sends interest")?;
+    billing.prints("backup", "backup 1 ");
+    billing.fails("imports hand-over bnak", "does not import `bnak`");
+    billing.fails("imports hand-over bank", "--with-sends none");
+    billing.fails("imports hand-over bank --with-sends interests", "matches a send");
+    let text = billing.run("imports hand-over bank --with-sends fee&tax --with-sends interest")?;
     assert!(text.contains("backup 2\nmoved sagas: 0\nmoved sends: 2\n"), "{text}");
     assert!(text.contains(":\n  rent-1\n\n"), "{text}");
-    shop.fails("imports hand-over bank", "handed over to `bank` before");
-    shop.prints("backup", "backup 3 ");
+    billing.fails("imports hand-over bank", "handed over to `bank` before");
+    billing.prints("backup", "backup 3 ");
 
     let restore = text.lines().find_map(|it| it.strip_prefix("  catga restore")).ok_or(&*text)?;
     let restore = format!("restore{}", restore.replace("NEW_DATA_DIR", &new.to_string_lossy()));
     json_of(&restore.split(' ').collect::<Vec<_>>(), &new);
-    let bank = Served::start(Shop::default().builder().data_dir(&*new)).await;
+    let bank = Served::start(Billing::default().builder().data_dir(&*new)).await;
     bank.prints("resume", "are resumed");
     bank.lists("sends list", 2).await;
-    shop.lists("sends list", 1).await;
+    billing.lists("sends list", 1).await;
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use catga_testkit::given;
 
-use crate::saga_commands::shop::{Served, Shop};
+use crate::saga_commands::billing::{Billing, Served};
 use crate::visits::{CountVisit, Counter};
 
 #[test]
@@ -10,7 +10,7 @@ fn a_saga_and_a_stream_are_saved_for_a_test() {
     let dir = tempfile::tempdir().expect("a directory");
     let [saga, stream] = ["new/saga.json", "stream.json"].map(|name| dir.path().join(name));
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
-        let node = Served::start(Shop::default().builder().service(|_| Counter)).await;
+        let node = Served::start(Billing::default().builder().service(|_| Counter)).await;
         node.place("-a/..", "ann");
         node.lists("sagas list --state paused", 1).await;
         let export =
@@ -28,6 +28,6 @@ fn a_saga_and_a_stream_are_saved_for_a_test() {
             ".incident(",
         );
     });
-    given().incident(saga).when_replayed(Shop::default).then_continues();
+    given().incident(saga).when_replayed(Billing::default).then_continues();
     assert_eq!(std::fs::read_to_string(stream).expect("it is saved").matches("payload").count(), 1);
 }

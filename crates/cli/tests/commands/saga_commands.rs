@@ -1,7 +1,7 @@
 //! The commands for sagas, sends, schedules, leases and subscribers.
 
+pub(crate) mod billing;
 mod letters;
-pub(crate) mod shop;
 mod subscribers;
 
 use std::collections::BTreeMap;
@@ -17,14 +17,14 @@ use catga_cli::Program;
 use clap::Parser;
 use serde_json::json;
 
-use self::shop::{Bill, Pay, Served, Shop};
+use self::billing::{Bill, Billing, Pay, Served};
 use crate::WAIT;
 
 const PAUSED: &str = "sagas list --state paused";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_saga_is_shown_cancelled_and_repaired() {
-    let node = Served::start(Shop::default().builder()).await;
+    let node = Served::start(Billing::default().builder()).await;
     let key = "a/%2F?\u{1b}\u{9b}\n";
     let saga = format!("order.place {key} --principal a&b/c");
     node.place(key, "a&b/c");
@@ -62,8 +62,8 @@ async fn a_saga_is_shown_cancelled_and_repaired() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_paused_sagas_of_a_command_are_repaired() {
-    let shop = Shop::default();
-    let node = Served::start(shop.builder()).await;
+    let billing = Billing::default();
+    let node = Served::start(billing.builder()).await;
     // More than a page.
     (0..101).for_each(|key| node.place(&key.to_string(), "ann"));
     node.place("0", "bob");
@@ -72,23 +72,23 @@ async fn all_paused_sagas_of_a_command_are_repaired() {
     node.fails("sagas retry order.place", "<KEY>");
     node.fails("sagas retry order --all-paused", "no paused saga of `order`");
     node.fails("sagas accept order.place --all-paused", "0 of 102");
-    shop.is_bank_up.store(true, Relaxed);
+    billing.is_bank_up.store(true, Relaxed);
     let retried = node.json("sagas retry order.place --all-paused --principal ann");
     assert_eq!(retried, json!({"recorded": 101, "rejected": []}));
     node.lists("sagas list", 1).await;
 
-    shop.price.store(1, Relaxed);
+    billing.price.store(1, Relaxed);
     node.prints("sagas retry order.place 0 --principal bob", "recorded");
     node.lists(PAUSED, 1).await;
     node.prints("sagas accept order.place --all-paused", "1 of 1");
     node.lists("sagas list", 0).await;
-    assert_eq!(shop.payments.load(Relaxed), 102);
+    assert_eq!(billing.payments.load(Relaxed), 102);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
-    let shop = Shop::default();
-    let node = Served::start(shop.builder()).await;
+    let billing = Billing::default();
+    let node = Served::start(billing.builder()).await;
     ["-a", "-b", ".."].into_iter().for_each(|key| node.place(key, ""));
     node.lists(PAUSED, 3).await;
     node.lists("sagas list --command order.place --key -", 2).await;
@@ -103,7 +103,7 @@ async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
     let version = node.json("sagas show order.place ..")["version"].as_u64().expect("a version");
     node.fails(&format!("sagas retry --version {} order.place ..", version + 1), "has version");
 
-    shop.is_bank_up.store(true, Relaxed);
+    billing.is_bank_up.store(true, Relaxed);
     node.prints(&format!("sagas retry --version {version} -- order.place -a"), "recorded");
     node.prints(&format!("sagas retry order.place --cause {group}"), "2 of 2");
     node.lists("sagas list --state ended", 3).await;
@@ -121,7 +121,7 @@ async fn sagas_are_found_by_key_and_repaired_by_group_or_at_a_version() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_is_skipped_only_as_it_was_seen() {
-    let node = Served::start(Shop::default().builder()).await;
+    let node = Served::start(Billing::default().builder()).await;
     ["m", "n"].into_iter().for_each(|key| node.place(key, ""));
     node.lists(PAUSED, 2).await;
     node.prints("sagas groups", "seen");
@@ -140,7 +140,7 @@ async fn a_group_is_skipped_only_as_it_was_seen() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_that_was_found_by_key_has_no_other_sagas() {
-    let node = Served::start(Shop::default().builder()).await;
+    let node = Served::start(Billing::default().builder()).await;
     ["eu-1", "eu-2", "us-1"].into_iter().for_each(|key| node.place(key, ""));
     node.lists(PAUSED, 3).await;
     node.fails("sagas list --command order.plcae", "no saga `order.plcae`, but order.place");
@@ -154,8 +154,8 @@ async fn a_group_that_was_found_by_key_has_no_other_sagas() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
-    let shop = Shop::default();
-    let node = Served::start(shop.builder()).await;
+    let billing = Billing::default();
+    let node = Served::start(billing.builder()).await;
     node.0.send(Bill { number: 1, after_s: 3600 }).await?;
     node.0.send(Bill { number: 2, after_s: 0 }).await?;
     node.lists("letters list --kind send", 1).await;
@@ -163,7 +163,7 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     node.prints("sends list --limit 1", "--from bill/2");
     node.prints("sends show bill/1", r#"{"amount":1}"#);
     node.fails("sends retry bill/1", "no attempt has failed");
-    shop.is_bank_up.store(true, Relaxed);
+    billing.is_bank_up.store(true, Relaxed);
     node.fails("sends discard bill/1 --if-version 0", "does not have version 0");
     node.fails("sends pause bill/1", "bank.pay");
     node.prints("sends pause bank.pay --reason a&b", "is paused");
@@ -179,13 +179,13 @@ async fn sends_are_shown_retried_and_discarded() -> Result<(), Box<dyn Error>> {
     node.prints("sends discard bill/1", "discarded");
     node.prints("sends retry bill/2", "due now");
     node.lists("sends list", 0).await;
-    assert_eq!(shop.payments.load(Relaxed), 1);
+    assert_eq!(billing.payments.load(Relaxed), 1);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leases_are_listed_in_pages_and_their_names_stay_text() -> Result<(), Box<dyn Error>> {
-    let node = Served::start(Shop::default().builder().name("west")).await;
+    let node = Served::start(Billing::default().builder().name("west")).await;
     node.prints("leases", "no leases");
     let name = "a\u{1b}[2J\n\u{9b}\u{202e}b";
     let first = node.0.lease(name).acquire().await?;
@@ -208,10 +208,10 @@ async fn leases_are_listed_in_pages_and_their_names_stay_text() -> Result<(), Bo
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_node_is_resumed_and_loses_a_former_schedule() -> Result<(), Box<dyn Error>> {
-    let (dir, shop) = (tempfile::tempdir()?, Shop::default());
+    let (dir, billing) = (tempfile::tempdir()?, Billing::default());
     let [data, backups, restored] =
         ["data", "backups", "restored"].map(|name| dir.path().join(name));
-    let builder = shop.builder().schedule("rent/office", "@yearly", || Pay { amount: 0 });
+    let builder = billing.builder().schedule("rent/office", "@yearly", || Pay { amount: 0 });
     let node = Served::start(builder.data_dir(data)).await;
     node.place("a", "");
     node.lists(PAUSED, 1).await;
@@ -224,13 +224,13 @@ async fn a_restored_node_is_resumed_and_loses_a_former_schedule() -> Result<(), 
     node.0.shutdown().await;
 
     restore(backups, Which::Latest, &restored, "node1").await?;
-    shop.is_bank_up.store(true, Relaxed);
-    let node = Served::start(shop.builder().data_dir(restored)).await;
+    billing.is_bank_up.store(true, Relaxed);
+    let node = Served::start(billing.builder().data_dir(restored)).await;
     node.prints("sagas retry order.place a", "recorded");
     WAIT.until("held", || node.0.health().degraded.concat().contains("`resume`")).await;
     node.prints("schedules remove rent/office", "removed");
     node.prints("schedules list", "no schedules");
-    assert_eq!(shop.payments.load(Relaxed), 0);
+    assert_eq!(billing.payments.load(Relaxed), 0);
     node.prints("resume", "resumed");
     node.lists("sagas list", 0).await;
     node.0.shutdown().await;
@@ -259,30 +259,30 @@ async fn check(program: &Program, dir: &Path) -> ExitCode {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_check_finds_what_a_release_cannot_run_and_changes_nothing() -> Result<(), Box<dyn Error>>
 {
-    let (dir, copies, shop) = (tempfile::tempdir()?, tempfile::tempdir()?, Shop::default());
+    let (dir, copies, billing) = (tempfile::tempdir()?, tempfile::tempdir()?, Billing::default());
     let [data, backups] = ["data", "backups"].map(|name| dir.path().join(name));
-    let node = Served::start(shop.builder().name("west").data_dir(&*data)).await;
+    let node = Served::start(billing.builder().name("west").data_dir(&*data)).await;
     node.place("a", "");
     node.0.send(Bill { number: 1, after_s: 3600 }).await?;
     node.lists(PAUSED, 1).await;
     node.0.backup(&*backups).await?;
     node.fails("sagas check", "run `sagas check` of your own program");
-    let in_use = check_sagas(shop.builder(), &data, None, copies.path().join("1")).await;
+    let in_use = check_sagas(billing.builder(), &data, None, copies.path().join("1")).await;
     assert!(in_use.expect_err("the node runs").to_string().contains("in use"));
     node.0.shutdown().await;
 
-    let (before, release) = (contents(dir.path()), shop.clone());
+    let (before, release) = (contents(dir.path()), billing.clone());
     let program = Program::new("shop", "shop").rehearsing(move || release.builder());
-    shop.is_bank_up.store(true, Relaxed);
+    billing.is_bank_up.store(true, Relaxed);
     for (price, code) in [(0, ExitCode::SUCCESS), (1, ExitCode::FAILURE)] {
-        shop.price.store(price, Relaxed);
+        billing.price.store(price, Relaxed);
         assert_eq!([check(&program, &data).await, check(&program, &backups).await], [code; 2]);
     }
     let empty = check_sagas(Catga::builder(), &backups, None, copies.path().join("2")).await?;
     assert_eq!((empty.sagas, empty.sends, empty.failed), (1, 1, 2));
-    assert!(check_sagas(shop.builder(), &data, None, &data).await.is_err());
+    assert!(check_sagas(billing.builder(), &data, None, &data).await.is_err());
     assert_eq!(check(&program, &dir.path().join("missing")).await, ExitCode::FAILURE);
     assert!(contents(dir.path()) == before, "a file has changed");
-    assert_eq!(shop.payments.load(Relaxed), 0);
+    assert_eq!(billing.payments.load(Relaxed), 0);
     Ok(())
 }

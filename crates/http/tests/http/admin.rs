@@ -7,9 +7,9 @@ use catga::{Backups, Limits, OnDisk};
 use catga_http::{AdminToken, AdminTokenError, Routes, ServeError, Server, post};
 use serde_json::{Value, json};
 
+use crate::order_routes::{CancelOrder, Gate, builder, node, routes};
 use crate::pages::check_references;
 use crate::serving::{Serving, serve, serve_routes};
-use crate::shop::{CancelOrder, Gate, builder, node, routes};
 use crate::stream::{body, rest, status};
 
 pub(crate) const TOKEN: &str = "0123456789abcdef0123456789abcdef";

@@ -9,8 +9,9 @@ use flate2::Compression;
 use flate2::write::{DeflateEncoder, GzEncoder, ZlibEncoder};
 use tower::ServiceExt;
 
+use crate::app::TestApp;
 use crate::client::complete;
-use crate::shop::{TestApp, start, start_with};
+use crate::order_routes::{start, start_with};
 
 const ORDER: &str = r#"{"customerId":"C","items":[{"productId":"P","quantity":1}]}"#;
 

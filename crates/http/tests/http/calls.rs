@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::shop::start;
+use crate::order_routes::start;
 
 #[tokio::test]
 async fn the_handler_gets_the_options_of_the_call() {

@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 
-use crate::shop::TestResponse;
+use crate::app::TestResponse;
 
 pub(crate) const WAIT: Wait = Wait::secs(30);
 

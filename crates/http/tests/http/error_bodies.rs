@@ -16,10 +16,10 @@ use tower_http::compression::CompressionLayer;
 use utoipa::ToSchema;
 
 use crate::admin::TOKEN;
+use crate::app::{TestApp, TestResponse};
 use crate::error_statuses::{self, builder, named};
 use crate::pages::check_references;
 use crate::reads::{EventSource, STREAM};
-use crate::shop::{TestApp, TestResponse};
 use crate::store::{Draw, NoOrder, Order, Served, WhoAmI, by_header};
 
 const ANN: (&str, &str) = ("x-user", "ann");

@@ -10,7 +10,7 @@ use catga_http::{Problem, Routes, get, post};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use crate::shop::TestApp;
+use crate::app::TestApp;
 use crate::store::{self, GetAccount, Order, by_header};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]

@@ -8,7 +8,7 @@ use catga_fuzz::Choices;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::shop::{CreateOrder, Search, start};
+use crate::order_routes::{CreateOrder, Search, start};
 
 const ITERATIONS: usize = 4_000;
 const BYTES: usize = 1024;

@@ -5,7 +5,7 @@ use catga::prelude::*;
 use catga_http::{Routes, post};
 use utoipa::ToSchema;
 
-use crate::shop::{TestApp, TestResponse};
+use crate::app::{TestApp, TestResponse};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "pay")]

@@ -9,9 +9,9 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
 use crate::admin::{TOKEN, token};
+use crate::order_routes::{CancelOrder, CreateOrder, GetOrder, Item, Order, Wait, node, routes};
 use crate::pages::check_references;
 use crate::serving::{Serving, serve, serve_routes};
-use crate::shop::{CancelOrder, CreateOrder, GetOrder, Item, Order, Wait, node, routes};
 use crate::stream::{answer, body, rest, status};
 
 fn request(path: &str, headers: &str) -> String {

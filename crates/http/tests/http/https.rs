@@ -22,10 +22,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use crate::app::TestResponse;
 use crate::client::{Headers, complete, request};
 use crate::configuration::configured;
 use crate::http2::Http2;
-use crate::shop::TestResponse;
 use crate::store::{Draw, Served, WhoAmI, builder, by_header};
 use crate::stream::rest;
 

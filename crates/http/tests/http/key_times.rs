@@ -5,7 +5,8 @@ use std::time::Duration;
 use catga::Limits;
 use catga_http::{Routes, post};
 
-use crate::shop::{CreateOrder, TestApp, node};
+use crate::app::TestApp;
+use crate::order_routes::{CreateOrder, node};
 
 fn routes(time: Duration) -> Routes {
     Routes::new("Shop").route("/orders", post::<CreateOrder>().remembered(time))

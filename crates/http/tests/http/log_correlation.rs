@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-use crate::shop::TestApp;
+use crate::app::TestApp;
 
 /// Makes the test below the program.
 const IS_PROGRAM: &str = "TEST_IS_PROGRAM";

@@ -11,7 +11,7 @@ use tracing::subscriber::{DefaultGuard, NoSubscriber};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 use crate::notes::SECRET;
-use crate::shop::start;
+use crate::order_routes::start;
 use crate::store::Served;
 
 /// Collects the lines of a target up to a level.

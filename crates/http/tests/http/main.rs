@@ -1,6 +1,7 @@
 //! Tests of the HTTP interface on real nodes.
 
 mod admin;
+mod app;
 mod applications;
 mod bodies;
 mod cache_control;
@@ -28,6 +29,7 @@ mod nested_live_query;
 mod nesting;
 mod notes;
 mod openapi;
+mod order_routes;
 mod origins;
 mod pages;
 mod peers;
@@ -43,7 +45,6 @@ mod replies;
 mod sagas;
 mod serving;
 mod shards;
-mod shop;
 mod side_effects;
 mod spellings;
 mod stale_views;

@@ -14,7 +14,8 @@ use catga_http::Routes;
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 
-use crate::shop::{self, TestApp};
+use crate::app::TestApp;
+use crate::order_routes;
 
 const TOKEN: &str = "the-token-of-the-operators";
 const OPERATOR: &[(&str, &str)] = &[("authorization", "Bearer the-token-of-the-operators")];
@@ -167,10 +168,10 @@ async fn a_built_in_page_moves_if_the_program_has_its_path() {
 #[tokio::test]
 async fn the_document_for_clients_has_only_what_the_program_declares() {
     let config = Config::loader().text("").variables([("ADMIN_TOKEN", TOKEN)]).load();
-    let builder = shop::builder(catga::Limits::default(), std::sync::Arc::default())
+    let builder = order_routes::builder(catga::Limits::default(), std::sync::Arc::default())
         .config(&config.expect("valid settings"));
     let node = builder.start().await.expect("it starts");
-    let site = TestApp { app: nested(shop::routes(), node.clone()), node };
+    let site = TestApp { app: nested(order_routes::routes(), node.clone()), node };
     let mut all = site.send("GET /flows/openapi.json", &[], "").await.json();
     let own = site.send("GET /flows/openapi-program.json", &[], "").await.json();
     let paths = all["paths"].as_object_mut().expect("paths");
@@ -186,14 +187,15 @@ async fn the_document_for_clients_has_only_what_the_program_declares() {
 
 #[tokio::test]
 async fn merged_messages_are_routes_of_the_router_and_a_conflict_is_an_error() {
-    let mut site = shop::start().await;
-    site.app = merged(shop::routes(), site.node.clone());
+    let mut site = order_routes::start().await;
+    site.app = merged(order_routes::routes(), site.node.clone());
     assert_eq!(site.order(&[], "C").await.status, 201);
     site.app = site.app.route_layer(from_fn(async |_: Request, _: Next| StatusCode::FORBIDDEN));
     assert_eq!(site.order(&[], "C").await.status, 403);
 
-    let error = shop::routes().merge_into(own().route("/orders", post("own")), site.node.clone());
+    let error =
+        order_routes::routes().merge_into(own().route("/orders", post("own")), site.node.clone());
     assert!(error.expect_err("a conflict").to_string().contains("POST /orders"));
-    let error = shop::routes().fallback(own()).merge_into(own(), site.node);
+    let error = order_routes::routes().fallback(own()).merge_into(own(), site.node);
     assert!(error.expect_err("two fallbacks").to_string().contains("remove `Routes::fallback`"));
 }

@@ -1,4 +1,4 @@
-use crate::shop::start;
+use crate::order_routes::start;
 
 /// Deep enough to overflow the stack of a recursive parser.
 const DEPTH: usize = 100_000;

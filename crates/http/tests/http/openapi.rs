@@ -5,8 +5,9 @@ mod awkward;
 use catga::prelude::*;
 use serde_json::{Value, json};
 
+use crate::app::TestApp;
+use crate::order_routes::{self, Order};
 use crate::pages::check_references;
-use crate::shop::{self, Order, TestApp};
 
 async fn node() -> Node {
     Catga::builder().service(|_| awkward::Echo).start().await.expect("it starts")
@@ -92,7 +93,7 @@ async fn a_parameter_that_is_described_as_json_takes_any_json_of_its_type() {
 
 #[tokio::test]
 async fn a_whole_number_with_a_fraction_is_an_integer() {
-    let app = shop::start().await;
+    let app = order_routes::start().await;
     let order = |quantity| {
         format!(r#"{{"customerId":"1.0","items":[{{"productId":"P","quantity":{quantity}}}]}}"#)
     };
@@ -135,7 +136,7 @@ async fn each_rejection_is_listed_under_its_status() {
 
 #[tokio::test]
 async fn only_a_recorded_command_promises_safe_retries() {
-    let (plain, recorded) = (document().await, document_of(shop::start().await).await);
+    let (plain, recorded) = (document().await, document_of(order_routes::start().await).await);
     let parameters = plain["paths"]["/names"]["post"]["parameters"].as_array().expect("parameters");
     assert!(parameters.iter().all(|parameter| parameter["name"] != "Idempotency-Key"));
     let key = parameter(&recorded["paths"]["/orders"]["post"], "Idempotency-Key");

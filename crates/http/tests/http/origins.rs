@@ -57,7 +57,7 @@ async fn an_asterisk_allows_every_origin_and_the_default_none() {
 
 #[tokio::test]
 async fn an_invalid_origin_is_reported_by_name() {
-    let (node, _) = crate::shop::node(Limits::default()).await;
+    let (node, _) = crate::order_routes::node(Limits::default()).await;
     let server = Server::new(node, Routes::new("Shop")).allow_origins(["localhost:3000"]);
     let error = server.run().await.expect_err("it has no scheme");
     assert!(matches!(&error, ServeError::Origin(origin) if origin == "localhost:3000"), "{error}");

@@ -6,7 +6,8 @@ use catga::{Limits, Node};
 use catga_http::{Routes, get, post};
 use serde_json::{Value, json};
 
-use crate::shop::{CancelOrder, CreateOrder, GetOrder, TestApp, node, start};
+use crate::app::TestApp;
+use crate::order_routes::{CancelOrder, CreateOrder, GetOrder, node, start};
 
 #[tokio::test]
 async fn health_routes_report_the_state_of_the_node() {

@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::shop::{Gate, builder};
+use crate::order_routes::{Gate, builder};
 use crate::stream::answer;
 
 /// Peers whose connections echo.

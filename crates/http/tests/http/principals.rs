@@ -3,7 +3,8 @@
 use axum::http::HeaderMap;
 use catga::Limits;
 
-use crate::shop::{TestApp, node, routes};
+use crate::app::TestApp;
+use crate::order_routes::{node, routes};
 
 #[tokio::test]
 async fn a_key_belongs_to_the_caller_whom_the_headers_name() {

@@ -7,8 +7,8 @@ use catga_http::{Routes, get, post};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::pages::check_references;
-use crate::shop::TestApp;
 
 /// Replies with itself.
 #[derive(Query, Clone, Debug, Serialize, Deserialize, ToSchema)]

@@ -5,8 +5,8 @@ use catga_http::{Page, Paged, Routes, post_query};
 use serde_json::json;
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::pages::check_references;
-use crate::shop::TestApp;
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "shelf.search", reply = Paged<String>)]

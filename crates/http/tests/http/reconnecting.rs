@@ -7,10 +7,10 @@ use catga_http::{Routes, get, post};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
+use crate::app::TestResponse;
 use crate::client::WAIT;
 use crate::configuration::configured;
 use crate::reads::{EventSource, STREAM};
-use crate::shop::TestResponse;
 use crate::store::{Order, Place, Served, WhoAmI, builder};
 use crate::stream::rest;
 

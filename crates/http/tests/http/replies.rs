@@ -8,8 +8,8 @@ use catga_http::{Paged, Route, Routes, get, post};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::pages::check_references;
-use crate::shop::TestApp;
 use crate::store::{self, Order};
 
 const ID: Uuid = Uuid::from_u128(7);

@@ -13,9 +13,9 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use crate::admin::{TOKEN, token};
+use crate::app::{TestApp, TestResponse};
 use crate::pages::check_references;
 use crate::serving::{Serving, serve_routes};
-use crate::shop::{TestApp, TestResponse};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "trip.book", reply = String, error = SoldOut)]
@@ -192,7 +192,7 @@ async fn only_the_route_of_a_saga_has_a_location_and_openapi_describes_it() {
     assert!(answers["404"].is_object() && answers["413"].is_null(), "{answers}");
     let without = Agency::start(Routes::new("Trips")).await;
     assert_eq!(without.get("/catga/sagas/Book?key=k", &[]).await.json()["code"], "no-route");
-    let shop = crate::shop::start().await.send("GET /openapi.json", &[], "").await;
+    let shop = crate::order_routes::start().await.send("GET /openapi.json", &[], "").await;
     assert!(!shop.text().contains("/catga/sagas") && !shop.text().contains("SagaAccepted"));
 }
 

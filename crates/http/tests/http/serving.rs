@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 use crate::client::WAIT;
-use crate::shop::{CreateOrder, Gate, Item, builder, node, routes};
+use crate::order_routes::{CreateOrder, Gate, Item, builder, node, routes};
 use crate::stream::{answer, rest};
 
 /// A running server, and how to stop it.

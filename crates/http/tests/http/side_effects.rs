@@ -12,7 +12,7 @@ use catga_http::{Problem, Routes, post};
 use futures_util::FutureExt;
 use utoipa::ToSchema;
 
-use crate::shop::TestApp;
+use crate::app::TestApp;
 use crate::store::{Draw, builder, by_header};
 
 /// Does what `first` names, and fails as `then` says.

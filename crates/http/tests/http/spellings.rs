@@ -4,9 +4,10 @@ use catga::prelude::*;
 use catga_http::{Page, Routes, get, post, post_query};
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::logging::Lines;
+use crate::order_routes::Order;
 use crate::reads::STREAM;
-use crate::shop::{Order, TestApp};
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
 #[query(name = "room.find")]

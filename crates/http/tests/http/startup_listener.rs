@@ -11,11 +11,12 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use crate::app::TestApp;
 use crate::client::WAIT;
 use crate::http2::Http2;
+use crate::order_routes::{node, routes};
 use crate::peers::{PeerConnection, StartingNode};
 use crate::reads::STREAM;
-use crate::shop::{TestApp, node, routes};
 use crate::stream::{answer, body, rest};
 
 /// Sends a request without a body and returns the whole response.

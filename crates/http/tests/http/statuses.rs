@@ -1,6 +1,6 @@
 //! Statuses and their problem documents.
 
-use crate::shop::{start, start_with};
+use crate::order_routes::{start, start_with};
 use catga::{FaultCode, Limits};
 use serde_json::json;
 

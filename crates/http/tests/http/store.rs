@@ -16,9 +16,9 @@ use tokio::net::TcpStream;
 use utoipa::ToSchema;
 
 use crate::admin::{TOKEN, token};
+use crate::app::TestResponse;
 use crate::client::{Headers, complete, request};
 use crate::serving::{Serving, serve_routes};
-use crate::shop::TestResponse;
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.place", reply = Order)]

@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use crate::admin::TOKEN;
+use crate::app::TestApp;
 use crate::client::{Headers, WAIT, request};
-use crate::shop::TestApp;
 use crate::store::{self, Draw, Order, Place, Served, Track, WhoAmI, by_header};
 use crate::stream;
 

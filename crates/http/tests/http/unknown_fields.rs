@@ -5,7 +5,7 @@ use catga_http::{Routes, post};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use crate::shop::TestApp;
+use crate::app::TestApp;
 use crate::store::by_header;
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]

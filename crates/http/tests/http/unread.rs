@@ -67,7 +67,7 @@ async fn a_client_gets_its_response_and_keeps_its_connection() {
 
 #[tokio::test]
 async fn the_bodies_of_merged_routes_are_discarded_too() {
-    let (node, gate) = crate::shop::node(Limits::default()).await;
+    let (node, gate) = crate::order_routes::node(Limits::default()).await;
     let more = axum::Router::new().route("/upload", post(async || "no, thanks"));
     let serving = serve_routes(node, gate, Routes::new("Shop").merge(more), |server| server).await;
     let mut stream = serving.say("").await;

@@ -7,9 +7,9 @@ use catga::prelude::*;
 use catga_testkit::{SagaEnd, SagaTest, given};
 
 use crate::failures::failure;
-use crate::shop::*;
+use crate::planted_bugs::*;
 
-fn place(make: impl Fn() -> Shop + Send + Sync + 'static) -> SagaTest<Shop, Place> {
+fn place(make: impl Fn() -> Checkout + Send + Sync + 'static) -> SagaTest<Checkout, Place> {
     given().event(moved(3)).principal("ann").when_saga(make, Place {})
 }
 
@@ -17,7 +17,7 @@ fn backorder() -> SagaTest<Backorders, Backorder> {
     given().event(moved(1)).when_saga_with(|wiring| Backorders(wiring.projection()), Backorder {})
 }
 
-fn all_or_nothing(end: &SagaEnd<Shop, Place>) {
+fn all_or_nothing(end: &SagaEnd<Checkout, Place>) {
     let (pieces, cents) = if end.answer().is_ok() { (1, 500) } else { (3, 0) };
     assert_eq!(end.state("cup"), Some(Stock(pieces)), "the stock");
     assert_eq!(end.service().held(), cents, "the money");
@@ -26,7 +26,7 @@ fn all_or_nothing(end: &SagaEnd<Shop, Place>) {
     }
 }
 
-fn code<R>(answer: &Answer<R, ShopError>) -> Option<FaultCode> {
+fn code<R>(answer: &Answer<R, CheckoutError>) -> Option<FaultCode> {
     answer.as_ref().err()?.fault().map(Fault::code)
 }
 
@@ -39,8 +39,8 @@ fn assert_fails(test: impl FnOnce(), parts: &[&str]) {
 #[test]
 fn a_correct_saga_passes_every_fault() {
     let mut codes = BTreeMap::new();
-    place(Shop::default)
-        .with_rejection("charge", ShopError::Declined)
+    place(Checkout::default)
+        .with_rejection("charge", CheckoutError::Declined)
         .with_every_fault()
         .then_each(|end| {
             all_or_nothing(end);
@@ -86,9 +86,9 @@ fn each_bug_of_a_saga_is_found_with_its_fault() {
             "is paused: the function is not deterministic, since step `label/0` is recorded",
         ),
     ] {
-        let test = || place(move || Shop::with(bug));
+        let test = || place(move || Checkout::with(bug));
         test().then_each(all_or_nothing);
-        let test = test().with_rejection("charge", ShopError::Declined).with_every_fault();
+        let test = test().with_rejection("charge", CheckoutError::Declined).with_every_fault();
         assert_fails(|| test.then_each(all_or_nothing), &[fault, finding]);
     }
 }
@@ -98,7 +98,8 @@ fn a_report_has_the_failed_runs_first_and_is_written_before_the_test_fails() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("new/place.json");
     let test = |bug| {
-        let test = place(move || Shop::with(bug)).with_rejection("charge", ShopError::Declined);
+        let test =
+            place(move || Checkout::with(bug)).with_rejection("charge", CheckoutError::Declined);
         test.with_every_fault().report_to(&path)
     };
     let read = || -> serde_json::Value {
@@ -119,19 +120,19 @@ fn a_report_has_the_failed_runs_first_and_is_written_before_the_test_fails() {
     assert_eq!(runs[failed]["description"], "without a fault");
     assert_eq!(runs[failed]["status"]["steps"][1]["name"], "charge");
 
-    place(Shop::default).report_to(&path).then_each(all_or_nothing);
+    place(Checkout::default).report_to(&path).then_each(all_or_nothing);
     assert_eq!((&read()["failed"], &read()["total"]), (&0.into(), &1.into()));
-    let below_a_file = place(Shop::default).report_to(path.join("report.json"));
+    let below_a_file = place(Checkout::default).report_to(path.join("report.json"));
     assert_fails(|| below_a_file.then_each(all_or_nothing), &["cannot write the report"]);
 }
 
 #[test]
 fn a_report_has_at_most_200_runs() {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    let test = place(Shop::default).report_to(file.path());
-    let test = (0..200).fold(test, |test, _| test.with_rejection("move", ShopError::Declined));
+    let test = place(Checkout::default).report_to(file.path());
+    let test = (0..200).fold(test, |test, _| test.with_rejection("move", CheckoutError::Declined));
     let mut count = 0;
-    let last_fails = |_: &SagaEnd<Shop, Place>| {
+    let last_fails = |_: &SagaEnd<Checkout, Place>| {
         count += 1;
         assert!(count <= 200, "the last run");
     };
@@ -145,7 +146,7 @@ fn a_report_has_at_most_200_runs() {
 #[test]
 fn a_saga_repeats_a_call_after_a_crash_before_its_effect_only() {
     let mut repeated = Vec::new();
-    place(|| Shop::with(Bug::NoIdempotencyKey)).with_every_fault().then_each(|end| {
+    place(|| Checkout::with(Bug::NoIdempotencyKey)).with_every_fault().then_each(|end| {
         if end.faults().starts_with("when it crashes") && end.service().held() == 1000 {
             repeated.push(end.faults().to_owned());
         }
@@ -155,16 +156,16 @@ fn a_saga_repeats_a_call_after_a_crash_before_its_effect_only() {
 
 #[test]
 fn a_saga_gets_later_events_views_and_other_services() {
-    let test = backorder().service(|_| Shop::default()).publish_after(HOUR, moved(4));
+    let test = backorder().service(|_| Checkout::default()).publish_after(HOUR, moved(4));
     let (mut replies, mut rejections) = (0, 0);
-    test.with_rejection("move", ShopError::Declined).with_every_fault().then_each(|end| {
+    test.with_rejection("move", CheckoutError::Declined).with_every_fault().then_each(|end| {
         if end.faults().ends_with("at its first wait")
             || end.faults().ends_with("during step `count`")
         {
             assert_eq!(code(end.answer()), Some(FaultCode::SagaCancelled));
         }
         replies += usize::from(end.answer() == &Ok(5));
-        rejections += usize::from(end.answer() == &Err(ShopError::Declined.into()));
+        rejections += usize::from(end.answer() == &Err(CheckoutError::Declined.into()));
         assert_eq!(end.projection::<Pieces>().0, if end.answer().is_ok() { 3 } else { 5 });
     });
     assert!(replies > 10 && rejections == 1, "{replies} {rejections}");
@@ -183,14 +184,14 @@ fn a_saga_without_an_end_fails_unless_it_is_cancelled() {
 
 #[test]
 fn mistakes_in_the_test_of_a_saga_are_named() {
-    let misspelt = place(Shop::default).with_rejection("Charge ", ShopError::Declined);
+    let misspelt = place(Checkout::default).with_rejection("Charge ", CheckoutError::Declined);
     assert_fails(
         || misspelt.then_each(|_| {}),
         &[r#"cannot reject "Charge ""#, r#""charge", "move""#],
     );
     let alone = backorder().publish_after(HOUR, moved(4));
     assert_fails(|| alone.then_each(|_| {}), &["without a fault", "handles the command `place`"]);
-    let other_events = || place(Shop::default).then_each(|end| end.events([moved(7)]));
+    let other_events = || place(Checkout::default).then_each(|end| end.events([moved(7)]));
     assert_fails(other_events, &["event 1", "pieces"]);
 }
 
@@ -200,14 +201,14 @@ fn sends_are_compared_and_a_rejection_sends_nothing() {
         tx.send(Move { pieces: 1 }).after(wait).named("restock");
         tx.unsend("other");
     };
-    let when = |answer: Answer<(), ShopError>| {
+    let when = |answer: Answer<(), CheckoutError>| {
         given().when_calling(async |tx| {
             send(tx, HOUR);
             answer
         })
     };
     when(Ok(())).then_sends(|tx| send(tx, HOUR));
-    when(Err(ShopError::Declined.into())).then_sends_nothing();
+    when(Err(CheckoutError::Declined.into())).then_sends_nothing();
     assert_fails(|| drop(when(Ok(())).then_sends_nothing()), &["2. unsend other"]);
     let later = || drop(when(Ok(())).then_sends(|tx| send(tx, 2 * HOUR)));
     assert_fails(later, &["after 7200s", r#"`move` {"pieces":1} after 3600s, named restock"#]);

@@ -4,5 +4,5 @@ mod applications;
 mod collector;
 mod exporter;
 mod monitoring;
-mod shop;
+mod traced;
 mod traces;

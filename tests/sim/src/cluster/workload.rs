@@ -34,8 +34,8 @@ use crate::client::Endpoint;
 use crate::invariants::eventually;
 use crate::workload::coverage::Case;
 use crate::workload::features::{Feature, Features};
+use crate::workload::fulfilment::client::FulfilmentClient;
 use crate::workload::operator;
-use crate::workload::shop::client::ShopClient;
 use crate::workload::world::World;
 use crate::{Log, Violation};
 
@@ -173,7 +173,7 @@ impl<'a> WorkloadRun<'a> {
         }
         let has_timer = self.world().has(Feature::Sends);
         if has_timer {
-            self.wait_for_answers(ShopClient(self.nodes()).arm_for(DOWNTIME).map(Ok)).await?;
+            self.wait_for_answers(FulfilmentClient(self.nodes()).arm_for(DOWNTIME).map(Ok)).await?;
             self.world().count(Case::Downtime, 1);
         }
         self.power_off().await;

@@ -9,10 +9,10 @@ use catga::prelude::*;
 use catga::status::Finding;
 
 use crate::workload::features::{Feature, Features};
+use crate::workload::fulfilment::messages::Refund;
 use crate::workload::leases::JAM;
 use crate::workload::lists::INDEXES;
 use crate::workload::releases::TABLE;
-use crate::workload::shop::messages::Refund;
 
 /// Describes a saga or a send that has not ended.
 pub(crate) async fn open_work(node: Node) -> Result<Option<String>, Fault> {

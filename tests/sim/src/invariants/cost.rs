@@ -11,7 +11,7 @@ use memchr::memmem::find;
 
 use super::{AppliedEntries, Evaluations, Invariant};
 use crate::Violation;
-use crate::workload::shop::messages::LABEL;
+use crate::workload::fulfilment::messages::LABEL;
 
 /// Checks that no two effects record the label of one send.
 pub(crate) fn check_labels_recorded_once(

@@ -2,15 +2,15 @@
 //! and stock add up, and agree with the answer.
 //!
 //! *Source.* Garcia-Molina and Salem, "Sagas" (1987); oxidecomputer/steno#66. *Observed:* the payments of the bank and
-//! the events of the shop, never the records of the sagas themselves. *When:* at each charge, and at the end.
+//! the events of the fulfilment, never the records of the sagas themselves. *When:* at each charge, and at the end.
 
 use catga::FaultCode;
 
 use super::Invariant;
 use crate::workload::coverage::Case;
-use crate::workload::shop::client::{AnsweredOrder, fault_code};
-use crate::workload::shop::messages::{Fact, Kind, Recorded};
-use crate::workload::shop::payment::Payment;
+use crate::workload::fulfilment::client::{AnsweredOrder, fault_code};
+use crate::workload::fulfilment::messages::{Fact, Kind, Recorded};
+use crate::workload::fulfilment::payment::Payment;
 use crate::{Coverage, Violation};
 
 /// Checks that all charges under one key have the same order and amount.

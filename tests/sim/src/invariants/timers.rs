@@ -1,7 +1,7 @@
 //! I12: no timer fires early or twice, and none is lost. A send that was replaced or removed does not fire. Each
 //! occurrence of a schedule fires once.
 //!
-//! *Source.* JasperFx/wolverine#1846 and #1272 (timers that fire twice or late). *Observed:* the events of the shop in
+//! *Source.* JasperFx/wolverine#1846 and #1272 (timers that fire twice or late). *Observed:* the recorded facts in
 //! their order, with the simulated time, which wall clock jumps do not affect. *When:* at the end.
 
 use std::collections::BTreeMap;
@@ -9,8 +9,8 @@ use std::ops::RangeInclusive;
 
 use super::Invariant;
 use crate::workload::coverage::Case;
-use crate::workload::shop::client::WAIT_MAX_MS;
-use crate::workload::shop::messages::{Fact, Recorded};
+use crate::workload::fulfilment::client::WAIT_MAX_MS;
+use crate::workload::fulfilment::messages::{Fact, Recorded};
 use crate::{Coverage, Violation};
 
 /// Checks the whole history. No send may still be pending. `error_ms` is by how much wrong wall clocks may have

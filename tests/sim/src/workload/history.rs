@@ -11,12 +11,12 @@ use serde::de::DeserializeOwned;
 use super::accounts::{Changed, Earned, Tallied};
 use super::exports::reactions::Reacted;
 use super::exports::{Order, Progress, Progressed};
+use super::fulfilment::messages::Recorded;
 use super::leases::Printed;
 use super::meters::Reading;
 use super::names::Toggled;
 use super::parcels::{Arrived, Departed, Handled, Move};
 use super::releases::{first, second};
-use super::shop::messages::Recorded;
 
 /// An event of the workload.
 #[derive(Clone, Debug)]
@@ -148,7 +148,7 @@ impl History {
         })
     }
 
-    /// The events of the shop.
+    /// The events of the fulfilment.
     pub(crate) fn facts(&self) -> Vec<Recorded> {
         let facts = self.events().filter_map(|what| match what {
             Happened::Recorded(recorded) => Some(recorded.clone()),

@@ -10,12 +10,12 @@ use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::database::Database;
 use super::exports::{Exports, reactions};
 use super::features::Feature;
+use super::fulfilment::service::Fulfilment;
 use super::leases::{Printer, add_singletons};
 use super::lists::Lists;
 use super::names::{HASHES, NAMES, Names, Register};
 use super::parcels::Parcels;
 use super::releases::{Release, first, second};
-use super::shop::service::Shop;
 use super::world::World;
 
 /// The name of the queue and of the topic from which the inboxes take commands.
@@ -36,7 +36,7 @@ pub(crate) fn add_to(
     let has_tables = world.has(Feature::Tables);
     let accounts = Accounts(Arc::clone(world));
     let mut builder = builder.separate_tenants().tables(database.clone()).service(|_| accounts);
-    builder = Shop::add_to(builder, world, release);
+    builder = Fulfilment::add_to(builder, world, release);
     builder = match release {
         Release::First => builder.service(move |wiring| first::Wallets {
             totals: wiring.projection(),

@@ -9,7 +9,7 @@
 //! | the subscriber of payments | none | `receipts` |
 //! | the attempts of an [export](super::exports) and of `announce` | 2 | 3 |
 //! | the subscribers of failures | only in a run without releases | `amends`, `complaints` |
-//! | the steps of an [order](super::shop::service) | `quote`, `label`, `stamp`, `fax` | `price`, `stamp`, `label`, `survey` |
+//! | the steps of an [order](super::fulfilment::service) | `quote`, `label`, `stamp`, `fax` | `price`, `stamp`, `label`, `survey` |
 
 pub(crate) mod first;
 pub(crate) mod second;

@@ -16,10 +16,10 @@ use super::coverage::Case;
 use super::database::CopiedTables;
 use super::exports::ExportNotes;
 use super::features::{Feature, Features};
+use super::fulfilment::bank::Bank;
 use super::history::History;
 use super::parcels::Move;
 use super::pauses::PausedMoves;
-use super::shop::bank::Bank;
 use crate::invariants::Holdings;
 use crate::oracle::Oracle;
 

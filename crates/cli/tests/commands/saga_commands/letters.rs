@@ -15,7 +15,7 @@ use catga::axum::{self, Router};
 use catga::prelude::*;
 use serde_json::json;
 
-use crate::saga_commands::shop::{Bill, Served, Shop};
+use crate::saga_commands::billing::{Bill, Billing, Served};
 use crate::visits::Counted;
 use crate::{TOKEN, catga};
 
@@ -30,12 +30,12 @@ impl Statements {
 }
 
 /// A node with one dead letter of a subscriber, and three of sends.
-async fn with_dead_letters(shop: &Shop) -> Result<Served, Box<dyn Error>> {
+async fn with_dead_letters(billing: &Billing) -> Result<Served, Box<dyn Error>> {
     let mut limits = Limits::default();
     limits.delivery_attempts = 1;
     limits.retry_period = Duration::from_millis(1);
-    let statements = Statements(shop.is_bank_up.clone());
-    let node = Served::start(shop.builder().limits(limits).service(|_| statements)).await;
+    let statements = Statements(billing.is_bank_up.clone());
+    let node = Served::start(billing.builder().limits(limits).service(|_| statements)).await;
     node.prints("letters", "no dead letters");
     node.0.publish(Counted { page: "home".into() }).await?;
     for number in 1..=3 {
@@ -47,8 +47,8 @@ async fn with_dead_letters(shop: &Shop) -> Result<Served, Box<dyn Error>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn letters_of_all_kinds_are_counted_listed_and_retried() -> Result<(), Box<dyn Error>> {
-    let shop = Shop::default();
-    let node = with_dead_letters(&shop).await?;
+    let billing = Billing::default();
+    let node = with_dead_letters(&billing).await?;
     let groups = node.json("letters");
     let group =
         |index: usize| json!(["kind", "source", "count"].map(|name| &groups["items"][index][name]));
@@ -69,19 +69,19 @@ async fn letters_of_all_kinds_are_counted_listed_and_retried() -> Result<(), Box
     node.fails("letters retry --source bank.pay", "stopped after 0 of 3");
     node.lists("letters list", 4).await;
 
-    shop.is_bank_up.store(true, Relaxed);
+    billing.is_bank_up.store(true, Relaxed);
     node.prints("letters retry send:bill/2", "1 ended as done or rejected");
     node.fails("letters retry send:bill/2", "is not a dead letter");
     node.prints("letters retry --cause down", "1 delivered, 2 ended");
-    assert_eq!(shop.payments.load(Relaxed), 3);
+    assert_eq!(billing.payments.load(Relaxed), 3);
     node.prints("letters", "no dead letters");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn letters_are_discarded_only_as_they_were_seen() -> Result<(), Box<dyn Error>> {
-    let shop = Shop::default();
-    let node = with_dead_letters(&shop).await?;
+    let billing = Billing::default();
+    let node = with_dead_letters(&billing).await?;
     let version = node.json("letters list --kind send")["items"][0]["version"].to_string();
     node.fails("letters discard send:bill/1@0", "does not have version 0");
     node.prints(&format!("letters discard send:bill/1@{version}"), "1 discarded");

@@ -6,7 +6,7 @@ use catga::Limits;
 use catga::prelude::*;
 
 use crate::WAIT;
-use crate::saga_commands::shop::Served;
+use crate::saga_commands::billing::Served;
 use crate::visits::Counted;
 
 struct Former;

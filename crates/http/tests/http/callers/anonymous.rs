@@ -6,7 +6,7 @@ use catga_http::{Rate, Route, Routes, post};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
-use crate::shop::TestApp;
+use crate::app::TestApp;
 use crate::store::by_header;
 
 const KEY: (&str, &str) = ("idempotency-key", "5f0c6f0e-8a52-4c1b-9d37-6b1e2a7c4d90");

@@ -10,8 +10,8 @@ use serde_json::json;
 use tracing::Level;
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::logging::Lines;
-use crate::shop::TestApp;
 use crate::store::{Served, WhoAmI, builder, by_header};
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]

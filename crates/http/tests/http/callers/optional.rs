@@ -8,8 +8,8 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::client::request;
-use crate::shop::TestApp;
 use crate::store::{Served, by_header};
 
 const ANN: &str = "0198c0de-0000-7000-8000-000000000007";

@@ -11,7 +11,7 @@ use catga::{Cluster, Node};
 use catga_http::{Authentication, Principal, Routes, Server, Tokens, get, post};
 
 use super::issuer::key_set;
-use crate::shop::TestApp;
+use crate::app::TestApp;
 use crate::store::{GetOrder, Place, WhoAmI, builder, by_header};
 
 fn error(node: &Node, routes: Routes) -> String {

@@ -7,8 +7,8 @@ use serde_json::json;
 use tracing::Level;
 use utoipa::ToSchema;
 
+use crate::app::TestApp;
 use crate::logging::Lines;
-use crate::shop::TestApp;
 use crate::store::by_header;
 
 const ANN: [(&str, &str); 1] = [("authorization", "token  s3cret")];

@@ -18,9 +18,9 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use serde_json::json;
 
 use super::issuer::{Issuer, bearer, forged, key_set};
+use crate::app::TestApp;
 use crate::client::WAIT;
 use crate::configuration::configured;
-use crate::shop::TestApp;
 use crate::store::{Served, WhoAmI};
 
 fn routes(tokens: Tokens) -> Routes {

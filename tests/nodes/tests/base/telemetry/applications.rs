@@ -14,7 +14,7 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind::{self, Client, Server
 use tower::ServiceExt;
 
 use super::collector::Collector;
-use super::shop::subscriber;
+use super::traced::subscriber;
 
 #[derive(Query, Serialize, Deserialize)]
 #[query(name = "stock.count")]

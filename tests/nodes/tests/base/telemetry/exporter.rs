@@ -9,13 +9,13 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tracing::instrument::WithSubscriber;
 
 use super::collector::Collector;
-use super::shop::{Log, Place, subscriber, value, with_shop};
+use super::traced::{Log, Place, subscriber, value, with_orders};
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 
 async fn start(variables: &[(&str, &str)]) -> (Node, Telemetry, Log) {
     let (dispatch, telemetry, log) = subscriber(variables);
-    let node = Box::pin(with_shop(Catga::builder()).start()).with_subscriber(dispatch).await;
+    let node = Box::pin(with_orders(Catga::builder()).start()).with_subscriber(dispatch).await;
     (node.expect("it starts"), telemetry, log)
 }
 

@@ -7,7 +7,7 @@ use catga_testkit::run;
 use catga_tests::TestCluster;
 use serde_json::Value;
 
-use super::shop::{Shops, subscriber};
+use super::traced::{TracedNodes, subscriber};
 
 const DASHBOARD: &str = include_str!("../../../../../deploy/monitoring/grafana-dashboard.json");
 const ALERTS: &str = include_str!("../../../../../deploy/monitoring/prometheus-alerts.yml");
@@ -39,17 +39,18 @@ fn lists<'a>(text: &'a str, start: &'a str, end: char) -> impl Iterator<Item = &
 fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
     let (dispatch, _telemetry, _) = subscriber(&[]);
     let page = run(5, async |host| {
-        let shops = Shops::start(TestCluster::on_raft(&host, 5, 3), [&dispatch; 3]).await;
+        let traced = TracedNodes::start(TestCluster::on_raft(&host, 5, 3), [&dispatch; 3]).await;
         for product in ["tea", "unpaid", "broken"] {
-            shops.order(shops.leader(), (product, 1), "").await;
+            traced.order(traced.leader(), (product, 1), "").await;
         }
         // The leader counts the open sagas from time to time.
         tokio::time::sleep(Duration::from_secs(20)).await;
-        shops.nodes[shops.leader()].register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
+        traced.nodes[traced.leader()]
+            .register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
         let backed_up = catga_tests::shop::shop().backup_every(Duration::from_secs(60), "/backups");
         let other = TestCluster::on_raft(&host, 6, 1);
         let backed_up = other.start_alone(0, backed_up).await.expect("it starts");
-        shops.metrics(shops.leader()).await + &backed_up.metrics_text()
+        traced.metrics(traced.leader()).await + &backed_up.metrics_text()
     });
     let queries = queries();
     assert!(queries.len() > 25, "{queries:?}");

@@ -10,7 +10,7 @@ use tracing::Dispatch;
 use tracing::dispatcher::set_default;
 
 use super::collector::{Collector, Span};
-use super::shop::{Place, Shops, subscriber, value};
+use super::traced::{Place, TracedNodes, subscriber, value};
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 const ONLY_CALLERS_SAMPLE: (&str, &str) = ("OTEL_TRACES_SAMPLER", "parentbased_always_off");
@@ -40,14 +40,14 @@ fn one_trace_has_the_request_the_stages_the_subscribers_and_the_saga_of_all_node
         subscriber(&[(ENDPOINT, &collector.endpoint), ONLY_CALLERS_SAMPLE]);
     let _default = set_default(&dispatch);
     let (leader, follower) = run(1, async |host| {
-        let shops = Shops::start(TestCluster::on_raft(&host, 1, 3), [&dispatch; 3]).await;
-        let (leader, follower) = (shops.leader(), (shops.leader() + 1) % 3);
+        let traced = TracedNodes::start(TestCluster::on_raft(&host, 1, 3), [&dispatch; 3]).await;
+        let (leader, follower) = (traced.leader(), (traced.leader() + 1) % 3);
         let header = format!(
             "traceparent: 00-{TRACE}-{CALLER}-01\r\ntracestate: a=1\r\ntracestate: b=2\r\n"
         );
         // Without the sampled flag, and without the header.
         for header in [&header, &header.replace("-01\r", "-00\r"), ""] {
-            let response = shops.order(follower, ("tea", 7), header).await;
+            let response = traced.order(follower, ("tea", 7), header).await;
             assert!(response.starts_with("HTTP/1.1 2"), "{response}");
             sleep(SECOND).await;
         }
@@ -90,17 +90,17 @@ fn slow_and_failed_calls_are_kept_without_being_sampled() {
         subscriber(&[(ENDPOINT, &collector.endpoint), ONLY_CALLERS_SAMPLE]);
     let _default = set_default(&dispatch);
     let problem = run(2, async |host| {
-        let shops = Shops::start(TestCluster::on_raft(&host, 2, 3), [&dispatch; 3]).await;
-        let (leader, follower) = (shops.leader(), (shops.leader() + 1) % 3);
-        shops.order(follower, ("tea", 200), "").await;
-        shops.order(follower, ("tea", 300), "").await;
+        let traced = TracedNodes::start(TestCluster::on_raft(&host, 2, 3), [&dispatch; 3]).await;
+        let (leader, follower) = (traced.leader(), (traced.leader() + 1) % 3);
+        traced.order(follower, ("tea", 200), "").await;
+        traced.order(follower, ("tea", 300), "").await;
         let handler = r#"catga_command_stage_seconds_total{message="order.place",stage="handler"}"#;
-        assert_eq!(value(&shops.metrics(leader).await, handler), 0.5);
-        assert_eq!(value(&shops.metrics(follower).await, handler), 0.0);
-        shops.order(leader, ("unmailed", 0), "").await;
-        let abandoned = timeout(SECOND, shops.nodes[leader].send(place("tea", 5000)));
+        assert_eq!(value(&traced.metrics(leader).await, handler), 0.5);
+        assert_eq!(value(&traced.metrics(follower).await, handler), 0.0);
+        traced.order(leader, ("unmailed", 0), "").await;
+        let abandoned = timeout(SECOND, traced.nodes[leader].send(place("tea", 5000)));
         assert!(Box::pin(abandoned).await.is_err());
-        shops.order(follower, ("broken", 0), "").await
+        traced.order(follower, ("broken", 0), "").await
     });
     drop(telemetry);
 
@@ -132,16 +132,18 @@ fn the_stages_of_the_leader_come_with_its_answer_and_a_node_without_telemetry_se
     let (patient, _telemetry, _) = subscriber(&[]);
     let _default = set_default(&strict);
     run(3, async |host| {
-        let shops =
-            Shops::start(TestCluster::on_raft(&host, 3, 3), [&strict, &patient, &Dispatch::none()])
-                .await;
+        let traced = TracedNodes::start(
+            TestCluster::on_raft(&host, 3, 3),
+            [&strict, &patient, &Dispatch::none()],
+        )
+        .await;
         for (leader, called) in [(1, 0), (1, 2), (2, 0)] {
-            shops.lead(leader).await;
+            traced.lead(leader).await;
             // Not recorded, so that only the response can end the call.
-            let answer = shops.nodes[called].send(place("gone", 9)).await;
+            let answer = traced.nodes[called].send(place("gone", 9)).await;
             assert!(matches!(answer, Err(catga::Failure::Domain(_))), "{answer:?}");
         }
-        assert!(!shops.metrics(2).await.contains("stage_seconds"));
+        assert!(!traced.metrics(2).await.contains("stage_seconds"));
     });
     drop(telemetry);
 
@@ -163,7 +165,7 @@ fn a_node_samples_200_traces_a_second_and_exports_each_of_them_whole() {
     let (dispatch, telemetry, _) = subscriber(&[(ENDPOINT, &collector.endpoint)]);
     let _default = set_default(&dispatch);
     run(4, async |host| {
-        let node = super::shop::with_shop(catga::Catga::builder().host(host)).start().await;
+        let node = super::traced::with_orders(catga::Catga::builder().host(host)).start().await;
         let node = node.expect("it starts");
         join_all((0..300).map(|_| node.send(place("gone", 1)))).await;
         let trace = TraceContext::parse(&format!("00-{TRACE}-{CALLER}-01")).expect("valid");

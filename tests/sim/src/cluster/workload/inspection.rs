@@ -25,12 +25,12 @@ use crate::invariants::{
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
+use crate::workload::fulfilment::client::FulfilmentClient;
+use crate::workload::fulfilment::messages::Fact;
 use crate::workload::history::Happened;
 use crate::workload::passes::check_passes;
 use crate::workload::program::OUTBOX;
 use crate::workload::requests::{Request, Response};
-use crate::workload::shop::client::ShopClient;
-use crate::workload::shop::messages::Fact;
 use crate::{Invariant, Log, Violation};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -325,7 +325,7 @@ impl Inspection<'_> {
             }
         }
         for (order, first) in self.answers.orders.iter().filter(|_| self.phase == Phase::Healed) {
-            let again = ShopClient(nodes).answer(order).await;
+            let again = FulfilmentClient(nodes).answer(order).await;
             if again != *first {
                 let what = format!("{order:?} has answered {first:?}, and then {again:?}");
                 return Err(Invariant::Sagas.broken(what));

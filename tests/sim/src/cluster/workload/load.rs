@@ -11,13 +11,13 @@ use super::{WorkloadRun, contention, listings};
 use crate::invariants::AnsweredAppend;
 use crate::workload::exports;
 use crate::workload::features::{Feature, Features};
+use crate::workload::fulfilment::client::{AnsweredOrder, FulfilmentClient};
 use crate::workload::leases::Contender;
 use crate::workload::meters::{Append, version_of};
 use crate::workload::parcels::MoveParcels;
 use crate::workload::passes::IssuedPass;
 use crate::workload::pauses::pause_each;
 use crate::workload::requests::{Request, Response};
-use crate::workload::shop::client::{AnsweredOrder, ShopClient};
 
 /// The average time between two orders, two alarms, and two requests that move parcels.
 const ORDER_INTERVAL_MS: u64 = 200;
@@ -47,7 +47,7 @@ pub(super) struct Answers {
 }
 
 pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) -> Answers {
-    let (world, nodes, shop) = (run.world(), run.nodes(), &ShopClient(run.nodes()));
+    let (world, nodes, fulfilment) = (run.world(), run.nodes(), &FulfilmentClient(run.nodes()));
     let (host, ms) = (&*world.host, ticks.as_millis() as u64);
     let count = |feature, count: u64| 0..if world.has(feature) { count } else { 0 };
     let requests =
@@ -72,10 +72,10 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
             host.sleep(ticks.mul_f64(rng.f64())).await;
             let ticket = async {
                 if number % 4 == 0 {
-                    shop.issue(number).await
+                    fulfilment.issue(number).await
                 }
             };
-            join(shop.place(number, &mut rng), ticket).await.0
+            join(fulfilment.place(number, &mut rng), ticket).await.0
         })
     });
     let orders = join_all(orders);
@@ -83,7 +83,7 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         let mut rng = rng.fork();
         Box::pin(async move {
             host.sleep(ticks.mul_f64(rng.f64())).await;
-            shop.arm(&mut rng).await;
+            fulfilment.arm(&mut rng).await;
         })
     });
     let alarms = join_all(alarms);

@@ -36,14 +36,14 @@ pub(crate) struct Bill {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Shop {
+pub(crate) struct Billing {
     pub(crate) is_bank_up: Arc<AtomicBool>,
     pub(crate) price: Arc<AtomicU32>,
     pub(crate) payments: Arc<AtomicU32>,
 }
 
 #[service]
-impl Shop {
+impl Billing {
     async fn place(&self, _cmd: Place, saga: &Saga) -> Answer<()> {
         saga.send(Note { price: self.price.load(Relaxed) }).compensate(Pay { amount: 2 }).await?;
         saga.send(Pay { amount: 1 }).await
@@ -69,11 +69,11 @@ impl Shop {
     }
 }
 
-impl Shop {
+impl Billing {
     pub(crate) fn builder(&self) -> Builder {
-        let (mut limits, shop) = (Limits::default(), self.clone());
+        let (mut limits, billing) = (Limits::default(), self.clone());
         limits.retry_period = Duration::from_millis(1);
-        Catga::builder().limits(limits).service(|_| shop)
+        Catga::builder().limits(limits).service(|_| billing)
     }
 }
 

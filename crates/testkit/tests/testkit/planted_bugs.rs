@@ -1,4 +1,4 @@
-//! A shop whose saga can have one bug on purpose.
+//! A checkout whose saga can have one bug on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -21,29 +21,29 @@ pub(crate) enum Bug {
 }
 
 #[derive(Clone, Debug, PartialEq, DomainError, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum ShopError {
+pub(crate) enum CheckoutError {
     #[error("declined")]
     #[rejection(code = "declined")]
     Declined,
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "place", error = ShopError)]
+#[command(name = "place", error = CheckoutError)]
 pub(crate) struct Place {}
 
 /// Waits for a delivery, and places an order as its child. Replies with the pieces that the view has.
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "backorder", reply = i64, error = ShopError)]
+#[command(name = "backorder", reply = i64, error = CheckoutError)]
 pub(crate) struct Backorder {}
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "move", error = ShopError)]
+#[command(name = "move", error = CheckoutError)]
 pub(crate) struct Move {
     pub(crate) pieces: i64,
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "refund", error = ShopError)]
+#[command(name = "refund", error = CheckoutError)]
 pub(crate) struct Refund {
     payment: Uuid,
 }
@@ -87,13 +87,13 @@ struct Bank {
 }
 
 #[derive(Default)]
-pub(crate) struct Shop {
+pub(crate) struct Checkout {
     bug: Option<Bug>,
     bank: Mutex<Bank>,
     clock: AtomicU64,
 }
 
-impl Shop {
+impl Checkout {
     pub(crate) fn with(bug: Bug) -> Self {
         Self { bug: Some(bug), ..Self::default() }
     }
@@ -106,11 +106,11 @@ impl Shop {
         self.bug == Some(bug)
     }
 
-    async fn charge(&self, payment: Uuid) -> Answer<(), ShopError> {
+    async fn charge(&self, payment: Uuid) -> Answer<(), CheckoutError> {
         tokio::time::sleep(Duration::from_millis(20)).await;
         let mut bank = self.bank.lock().expect("not poisoned");
         if bank.refunded.contains(&payment) && !self.has(Bug::AcceptsLateCharge) {
-            return Err(ShopError::Declined.into());
+            return Err(CheckoutError::Declined.into());
         }
         if bank.charged.insert(payment, 500).is_none() || self.has(Bug::NoIdempotencyKey) {
             bank.held += 500;
@@ -120,8 +120,8 @@ impl Shop {
 }
 
 #[service]
-impl Shop {
-    async fn place(&self, _cmd: Place, saga: &Saga) -> Answer<(), ShopError> {
+impl Checkout {
+    async fn place(&self, _cmd: Place, saga: &Saga) -> Answer<(), CheckoutError> {
         let reserve = saga.send(Move { pieces: -2 });
         match self.has(Bug::NoRelease) {
             true => reserve.await?,
@@ -132,21 +132,21 @@ impl Shop {
         let charged = charge.compensate(Refund { payment }).await;
         if self.has(Bug::NotDeterministic) {
             let now = self.clock.fetch_add(1, Ordering::Relaxed);
-            saga.run(&("label", now), || async { Answer::<(), ShopError>::Ok(()) }).await?;
+            saga.run(&("label", now), || async { Answer::<(), CheckoutError>::Ok(()) }).await?;
         }
         if self.has(Bug::IgnoresRejection) { Ok(()) } else { charged }
     }
 
-    async fn shift(&self, cmd: Move, tx: &mut Tx) -> Answer<(), ShopError> {
+    async fn shift(&self, cmd: Move, tx: &mut Tx) -> Answer<(), CheckoutError> {
         tx.append(moved(cmd.pieces));
         Ok(())
     }
 
-    async fn refund(&self, cmd: Refund) -> Answer<(), ShopError> {
+    async fn refund(&self, cmd: Refund) -> Answer<(), CheckoutError> {
         let mut bank = self.bank.lock().expect("not poisoned");
         let charged = bank.charged.get(&cmd.payment).copied();
         if charged.is_none() && self.has(Bug::RejectsUnknownRefund) {
-            return Err(ShopError::Declined.into());
+            return Err(CheckoutError::Declined.into());
         }
         if bank.refunded.insert(cmd.payment) || self.has(Bug::RefundsTwice) {
             bank.held -= charged.unwrap_or_default();
@@ -159,9 +159,9 @@ pub(crate) struct Backorders(pub(crate) View<Pieces>);
 
 #[service]
 impl Backorders {
-    async fn backorder(&self, _cmd: Backorder, saga: &Saga) -> Answer<i64, ShopError> {
+    async fn backorder(&self, _cmd: Backorder, saga: &Saga) -> Answer<i64, CheckoutError> {
         saga.next::<Moved>("cup").await?;
-        let count = || async { Answer::<_, ShopError>::Ok(self.0.read(|pieces| pieces.0)?) };
+        let count = || async { Answer::<_, CheckoutError>::Ok(self.0.read(|pieces| pieces.0)?) };
         let pieces = saga.run("count", count).await?;
         saga.send(Place {}).compensate(Move { pieces: 2 }).await?;
         Ok(pieces)

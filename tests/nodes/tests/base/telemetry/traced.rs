@@ -1,4 +1,4 @@
-//! A shop with subscribers and a saga, on simulated machines that serve HTTP.
+//! Handlers with spans, subscribers and a saga for the stock of the sample shop, on simulated machines that serve HTTP.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -45,13 +45,13 @@ struct Fulfil {
 #[command(name = "order.ship")]
 struct Ship {}
 
-struct Shop {
+struct TracedOrders {
     _total: View<Total>,
     _bank: Outside<io::Error>,
 }
 
 #[service]
-impl Shop {
+impl TracedOrders {
     async fn place(&self, cmd: Place, tx: &mut Tx) -> Answer<(), SoldOut> {
         let pricing = sleep(Duration::from_millis(cmd.takes_ms));
         pricing.instrument(tracing::info_span!("price", product = cmd.product)).await;
@@ -96,8 +96,8 @@ impl Shop {
     }
 }
 
-pub(super) fn with_shop(builder: catga::Builder) -> catga::Builder {
-    builder.service(|n| Shop { _total: n.projection(), _bank: n.outside("bank") })
+pub(super) fn with_orders(builder: catga::Builder) -> catga::Builder {
+    builder.service(|n| TracedOrders { _total: n.projection(), _bank: n.outside("bank") })
 }
 
 /// The lines that a subscriber has logged.
@@ -140,16 +140,16 @@ pub(super) fn subscriber(variables: &[(&str, &str)]) -> (Dispatch, Telemetry, Lo
 }
 
 /// Three nodes that serve HTTP.
-pub(super) struct Shops {
+pub(super) struct TracedNodes {
     cluster: TestCluster,
     pub(super) nodes: Vec<Node>,
 }
 
-impl Shops {
+impl TracedNodes {
     /// Starts each node under its subscriber.
     pub(super) async fn start(cluster: TestCluster, subscribers: [&Dispatch; 3]) -> Self {
         let start = |(number, subscriber): (usize, &Dispatch)| {
-            cluster.start(number, with_shop(Catga::builder())).with_subscriber(subscriber.clone())
+            cluster.start(number, with_orders(Catga::builder())).with_subscriber(subscriber.clone())
         };
         let nodes = join_all(subscribers.into_iter().enumerate().map(start)).await;
         for node in &nodes {

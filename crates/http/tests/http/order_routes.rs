@@ -1,19 +1,14 @@
-//! The service of these tests, with a message for each response of HTTP.
+//! Orders and probes, declared so that their routes have each kind of parameter, schema and response.
 
 use std::sync::Arc;
 
-use axum::Router;
-use axum::body::Body;
-use axum::http::{HeaderMap, Request, StatusCode};
 use catga::prelude::*;
 use catga::{Builder, FaultCode, Limits};
 use catga_http::{Routes, delete, get, post, put};
-use serde_json::Value;
 use tokio::sync::Notify;
-use tower::ServiceExt;
 use utoipa::ToSchema;
 
-use crate::client::complete;
+use crate::app::{TestApp, TestResponse};
 
 /// Places an order.
 #[derive(Command, Debug, Serialize, Deserialize, ToSchema)]
@@ -169,7 +164,7 @@ pub(crate) enum OrderError {
     BankAway,
 }
 
-pub(crate) struct Shop {
+pub(crate) struct Orders {
     book: View<Book>,
     gate: Arc<Gate>,
 }
@@ -182,7 +177,7 @@ pub(crate) struct Gate {
 }
 
 #[service]
-impl Shop {
+impl Orders {
     async fn create(&self, cmd: CreateOrder, tx: &mut Tx) -> Answer<Order, OrderError> {
         if cmd.customer_id == "in-doubt" {
             return Err(Fault::new(FaultCode::InDoubt, "the outcome is unknown").into());
@@ -264,21 +259,15 @@ pub(crate) fn routes() -> Routes {
         .route("/operators/echo", post::<Echo>().operation("EchoForOperators").for_operators())
 }
 
-/// The shop on a node in memory.
-pub(crate) struct TestApp {
-    pub(crate) node: Node,
-    pub(crate) app: Router,
-}
-
 pub(crate) async fn node(limits: Limits) -> (Node, Arc<Gate>) {
     let gate = Arc::new(Gate::default());
     let builder = builder(limits, gate.clone());
-    (builder.start().await.expect("the shop is valid"), gate)
+    (builder.start().await.expect("the service is valid"), gate)
 }
 
-/// Builds a node with the shop, in memory by default.
+/// Builds a node with the service, in memory by default.
 pub(crate) fn builder(limits: Limits, gate: Arc<Gate>) -> Builder {
-    Catga::builder().limits(limits).service(move |n| Shop { book: n.projection(), gate })
+    Catga::builder().limits(limits).service(move |n| Orders { book: n.projection(), gate })
 }
 
 pub(crate) async fn start() -> TestApp {
@@ -289,61 +278,7 @@ pub(crate) async fn start_with(limits: Limits) -> TestApp {
     TestApp::new(node(limits).await.0, routes())
 }
 
-/// A complete response.
-#[derive(Debug)]
-pub(crate) struct TestResponse {
-    pub(crate) status: StatusCode,
-    pub(crate) headers: HeaderMap,
-    pub(crate) body: Vec<u8>,
-}
-
-impl TestResponse {
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("not JSON: {self:?}"))
-    }
-
-    pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(|value| value.to_str().expect("a text"))
-    }
-
-    /// Each error with its header or field.
-    pub(crate) fn errors(&self) -> Vec<String> {
-        let body = self.json();
-        let errors = body["errors"].as_array().expect("a list of errors").clone();
-        let place = |error: &Value| {
-            let place = error["header"].as_str().or(error["field"].as_str()).unwrap_or("body");
-            format!("{place}: {}", error["detail"].as_str().expect("a detail"))
-        };
-        errors.iter().map(place).collect()
-    }
-}
-
 impl TestApp {
-    pub(crate) fn new(node: Node, routes: Routes) -> Self {
-        let app = routes.into_router(node.clone()).expect("the routes are valid");
-        Self { node, app }
-    }
-
-    /// Sends a request line such as `POST /orders`, headers, and a JSON body unless it is empty.
-    pub(crate) async fn send(
-        &self,
-        line: &str,
-        headers: &[(&str, &str)],
-        body: &str,
-    ) -> TestResponse {
-        let (method, path) = line.split_once(' ').expect("a method and a path");
-        let mut request = Request::builder().method(method).uri(path);
-        let typed = headers.iter().any(|(name, _)| *name == "content-type");
-        if !body.is_empty() && !typed {
-            request = request.header("content-type", "application/json");
-        }
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        let request = request.body(Body::from(body.to_owned())).expect("a request");
-        complete(self.app.clone().oneshot(request).await.expect("it never fails")).await
-    }
-
     pub(crate) async fn order(&self, headers: &[(&str, &str)], customer: &str) -> TestResponse {
         let body =
             format!(r#"{{"customerId":"{customer}","items":[{{"productId":"P","quantity":1}}]}}"#);

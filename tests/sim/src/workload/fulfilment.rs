@@ -1,4 +1,4 @@
-//! A shop with sagas for orders and tickets, named sends for alarms, and a schedule.
+//! The scheduled work: sagas for orders and tickets, named sends for alarms, and a schedule.
 
 pub(crate) mod bank;
 pub(crate) mod client;

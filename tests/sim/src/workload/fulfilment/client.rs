@@ -21,9 +21,9 @@ const ALARMS: u64 = 6;
 
 pub(crate) type AnsweredOrder = (Order, Answer<u64, Rejected>);
 
-pub(crate) struct ShopClient<'a>(pub(crate) Endpoints<'a>);
+pub(crate) struct FulfilmentClient<'a>(pub(crate) Endpoints<'a>);
 
-impl ShopClient<'_> {
+impl FulfilmentClient<'_> {
     /// Retries an order under its key until the saga answers, and sometimes cancels it meanwhile.
     pub(crate) async fn place(&self, number: u64, rng: &mut Rng) -> AnsweredOrder {
         let kinds =

@@ -25,18 +25,18 @@ const PARCELS: u8 = 4;
 /// Shorter than the slow requests of the bank.
 const CHARGE_TIME: Duration = Duration::from_millis(200);
 
-pub(crate) struct Shop {
+pub(crate) struct Fulfilment {
     bank: Arc<Bank>,
     /// `None` in a run without releases, whose orders have no paperwork.
     release: Option<Release>,
 }
 
-impl Shop {
-    /// Adds the shop and its schedule to a node.
+impl Fulfilment {
+    /// Adds the service and its schedule to a node.
     pub(crate) fn add_to(builder: Builder, world: &World, release: Release) -> Builder {
         let release = world.has(Feature::Releases).then_some(release);
-        let shop = Self { bank: Arc::clone(&world.bank), release };
-        let builder = builder.service(|_| shop);
+        let fulfilment = Self { bank: Arc::clone(&world.bank), release };
+        let builder = builder.service(|_| fulfilment);
         if !world.has(Feature::Schedules) {
             return builder;
         }
@@ -105,7 +105,7 @@ impl Shop {
 }
 
 #[service]
-impl Shop {
+impl Fulfilment {
     async fn order(&self, cmd: Order, saga: &Saga) -> Answer<u64, Rejected> {
         let Order { id, kind, pieces, wait_ms, fails } = cmd;
         let (record, wait) = (|fact| Record { id, fact }, Duration::from_millis(wait_ms));
