@@ -12,8 +12,6 @@ mod fault;
 mod format;
 mod formatting;
 mod hash_key;
-#[doc(hidden)]
-pub mod hex;
 mod id;
 mod message;
 #[doc(hidden)]

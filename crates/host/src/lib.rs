@@ -19,7 +19,6 @@ mod format_as;
 mod host;
 #[cfg(feature = "io-thread")]
 mod io_thread;
-mod join_all;
 mod localhost;
 mod machine;
 mod name_resolver;
@@ -49,7 +48,6 @@ pub use files::{File, Files, Lock, Open};
 pub use host::Host;
 #[cfg(feature = "io-thread")]
 pub use io_thread::IoThread;
-pub use join_all::join_all;
 pub use localhost::{PORT_TAKEN, listen_with_localhost};
 pub use machine::{MachineCheck, MachineNeeds, Severity};
 pub use network::{Accept, Connection, Duplex, Listener};

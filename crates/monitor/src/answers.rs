@@ -7,8 +7,6 @@ use catga_runtime::Unanswered;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::json::Json;
-
 /// A member that has not answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaMissingNode))]
@@ -94,7 +92,7 @@ pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
     list: D,
 ) -> Result<Vec<T>, D::Error> {
     let items = Vec::<serde_json::Value>::deserialize(list)?;
-    Ok(items.iter().filter_map(|item| T::deserialize(Json(item)).ok()).collect())
+    Ok(items.iter().filter_map(|item| T::deserialize(item).ok()).collect())
 }
 
 /// Separates the answers from the nodes that gave none.

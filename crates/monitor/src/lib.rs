@@ -5,7 +5,6 @@
 mod answers;
 mod changes;
 mod history;
-mod json;
 mod metrics_text;
 mod monitor;
 mod nodes;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catga_core::NodeName;
 use catga_host::{AbortOnDrop, BoxFuture};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
-use futures_util::future::join;
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -174,22 +174,15 @@ impl Monitor {
         members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
         members.truncate(ASKED_MAX);
         members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
-        // The members are few, and `join_all` is much code.
-        let mut all: BoxFuture<'_, Vec<Answered>> = Box::pin(async { Vec::new() });
-        for member in members {
+        let ask = |member: MemberStatus| {
             let request = request.clone();
-            let ask = Box::pin(async move {
+            async move {
                 let answer =
                     async { Questions::of(node).ask(&member.name, question, request?).await }.await;
                 (member, answer, node.host().wall_ms())
-            });
-            all = Box::pin(async move {
-                let (mut earlier, answered) = join(all, ask).await;
-                earlier.push(answered);
-                earlier
-            });
-        }
-        all
+            }
+        };
+        Box::pin(join_all(members.into_iter().map(ask)))
     }
 }
 
@@ -212,7 +205,7 @@ pub(crate) fn encode(value: &impl Serialize) -> Result<Bytes, Unanswered> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Unanswered> {
-    crate::json::from_slice(bytes).map_err(|_| Unanswered::Unreadable)
+    serde_json::from_slice(bytes).map_err(|_| Unanswered::Unreadable)
 }
 
 impl fmt::Debug for Monitor {

@@ -121,7 +121,7 @@ impl RootKeys {
             return Err(CipherError::Corrupt);
         }
         let root = self.0.iter().find(|root| root.id == *id);
-        let root = root.ok_or_else(|| CipherError::NoRootKey(hex(id)))?;
+        let root = root.ok_or_else(|| CipherError::NoRootKey(hex::encode(id)))?;
         decrypt_for(&root.key, person, encrypted)?.try_into().map_err(|_| CipherError::Corrupt)
     }
 }
@@ -202,19 +202,12 @@ fn decrypt_for(key: &LessSafeKey, person: &str, encrypted: &[u8]) -> Result<Vec<
 }
 
 fn parse_key(line: &str) -> Option<[u8; KEY]> {
-    let digit = |digit: u8| char::from(digit).to_digit(16).map(|digit| digit as u8);
-    let (pairs, []) = line.as_bytes().as_chunks::<2>() else { return None };
-    let key = pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?));
-    key.collect::<Option<Vec<u8>>>()?.try_into().ok()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::decode(line).ok()?.try_into().ok()
 }
 
 impl fmt::Debug for RootKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|root| hex(&root.id))).finish()
+        f.debug_list().entries(self.0.iter().map(|root| hex::encode(root.id))).finish()
     }
 }
 

@@ -1,11 +1,11 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::{MachineCheck, Severity};
 use crate::name_resolver::SYSTEM_RESOLVER;
-use crate::{BoxFuture, join_all};
 
 /// Two unresponsive name servers, each asked twice for 5 s (resolv.conf(5), `timeout` and `attempts`).
 const LOOKUP_WAIT: Duration = Duration::from_secs(20);
@@ -20,9 +20,9 @@ pub(super) async fn check(mut peers: Vec<String>) -> MachineCheck {
         host.trim_matches(['[', ']']).parse::<IpAddr>().is_err()
     };
     peers.sort_unstable();
-    let mut lookups = Vec::<BoxFuture<'_, _>>::new();
+    let mut lookups = Vec::new();
     for peer in peers.into_iter().filter(is_name) {
-        lookups.push(Box::pin(async move {
+        lookups.push(async move {
             let start = Instant::now();
             // Avoids tokio's resolver, because dropping a runtime waits for its lookups.
             let found = match timeout(LOOKUP_WAIT, SYSTEM_RESOLVER.resolve(&peer)).await {
@@ -32,7 +32,7 @@ pub(super) async fn check(mut peers: Vec<String>) -> MachineCheck {
                 Err(_) => Err(format!("no answer in {LOOKUP_WAIT:?}")),
             };
             (peer, found.map(|()| start.elapsed()))
-        }));
+        });
     }
     evaluate(&join_all(lookups).await)
 }

@@ -67,7 +67,7 @@ fn any_answer_of_a_member_gives_series_of_one_length() {
             NodeSeries::new(&saved(&mut choices).store, &[], &query, choices.number() >> 1);
         let mut json = serde_json::to_vec(&answer).expect("it can be written");
         choices.change(&mut json);
-        let Ok(answer) = crate::json::from_slice::<NodeSeries>(&json) else { return };
+        let Ok(answer) = serde_json::from_slice::<NodeSeries>(&json) else { return };
         let answers = vec![(catga_core::NodeName::new("node1"), Ok(answer))];
         let merged = ClusterSeries::merge(&query, now_ms..=now_ms, answers);
         assert!(merged.seconds.len() <= SeriesQuery::POINTS_MAX as usize);

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::metric::Key;
 use super::store::{Head, SERIES_MAX, SLOTS, Slots, Store};
 use crate::changes::Remembered;
-use crate::json::{Json, from_slice};
 
 const FILE: &str = "series";
 const NEW_FILE: &str = "series.new";
@@ -99,7 +98,7 @@ impl Saved {
         let (length, rest) = rest.split_first_chunk().ok_or(TRUNCATED)?;
         let (header, values) =
             rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or(TRUNCATED)?;
-        let header: Header = from_slice(header).map_err(|error| error.to_string())?;
+        let header: Header = serde_json::from_slice(header).map_err(|error| error.to_string())?;
         if header.node != node {
             return Err(format!("it belongs to the node {}", header.node));
         }
@@ -111,7 +110,7 @@ impl Saved {
             Box::new(std::array::from_fn(|slot| f32::from_le_bytes(values[slot])))
         });
         let seconds = all.next().ok_or(TRUNCATED)?;
-        let keys = header.keys.iter().map(|key| Key::deserialize(Json(key)).ok());
+        let keys = header.keys.iter().map(|key| Key::deserialize(key).ok());
         let series = keys.zip(all).filter_map(|(key, slots)| Some((key?, slots))).collect();
         let store = Store { heads: header.heads, seconds, series, ..Store::default() };
         Ok(Self { store, remembered: header.remembered })

@@ -156,7 +156,7 @@ fn from_float(value: f64) -> Value {
 
 /// A string with two hexadecimal digits for each byte.
 fn hex(bytes: &[u8]) -> Value {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>().into()
+    hex::encode(bytes).into()
 }
 
 #[cfg(test)]

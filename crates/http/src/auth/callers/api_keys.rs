@@ -91,7 +91,7 @@ impl ApiKeys {
         caller.check().map_err(|why| failed(&why))?;
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| failed(&error))?;
-        let key = format!("{KEY_START}{}", file::hex(&random));
+        let key = format!("{KEY_START}{}", hex::encode(random));
         let mut file = open_to_append(path).map_err(|error| failed(&error))?;
         let entry = file::entry(caller, &Sha256::digest(&key).into());
         parse(path, &(read(path)? + &entry))?;

@@ -315,7 +315,6 @@ impl Backups {
     ///
     /// # Errors
     /// When the directory does not contain backups, or a backup is being made there.
-    #[inline]
     pub fn verify(&self, files: &Arc<dyn Files>) -> Result<Vec<FileReport>, BackupError> {
         let store = BackupStore::open(files, &self.retrying())?;
         let _lock = store.lock_if_any()?;
@@ -326,7 +325,6 @@ impl Backups {
     ///
     /// # Errors
     /// As for [`verify`](Self::verify), and when the backup does not exist.
-    #[inline]
     pub fn verify_one(
         &self,
         files: &Arc<dyn Files>,
@@ -344,7 +342,6 @@ impl Backups {
     /// When the backup does not exist, or any of its files is missing or corrupt; the error lists them all. Also when
     /// the list of erased people lacks people who were erased after the backup, and when only a number can select the
     /// backup, since the directory is [ambiguous](BackupError::Ambiguous).
-    #[inline]
     pub fn whole(&self, files: &Arc<dyn Files>, which: Which) -> Result<WholeBackup, BackupError> {
         WholeBackup::read(BackupStore::open(files, &self.retrying())?, which)
     }

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Outcome};
-use catga_host::{BoxFuture, join_all, timeout};
+use catga_host::timeout;
+use futures_util::future::join_all;
 use prost::Message;
 
 use super::server::ExportServer;
@@ -53,7 +54,7 @@ struct JobState {
 pub(super) async fn ask(node: &NodeContext, key: &str) -> Elsewhere {
     let Some(peers) = node.peers.as_deref() else { return Elsewhere::Nothing };
     let body = Bytes::copy_from_slice(key.as_bytes());
-    let mut questions = Vec::<BoxFuture<'_, Option<JobState>>>::new();
+    let mut questions = Vec::new();
     for member in peers.members() {
         // Without this check, a node that is down for a day would delay each retry of that day.
         if member.name == node.name || member.state == MemberState::Unreachable {
@@ -62,10 +63,10 @@ pub(super) async fn ask(node: &NodeContext, key: &str) -> Elsewhere {
         let name = QUESTION.to_owned();
         let question =
             PeerQuestion { name, body: body.clone(), bytes_max: 2 * TEXT_BYTES_MAX, wait: WAIT };
-        questions.push(Box::pin(async move {
+        questions.push(async move {
             let answer = timeout(&*node.host, WAIT, question.send(peers, &member.name)).await;
             JobState::decode(answer.ok()?.ok()?).ok()
-        }));
+        });
     }
 
     let mut found = Elsewhere::Nothing;

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_host::join_all;
-use futures_util::FutureExt;
+use futures_util::future::join_all;
 
 use super::{Announcement, Directory};
 use crate::PeerError;
@@ -51,9 +50,8 @@ impl Balancer {
                 let response = call.await;
                 self.note_response(member, response, asked_at);
             }
-            .boxed()
         };
-        join_all(members.iter().map(exchange).collect()).await;
+        join_all(members.iter().map(exchange)).await;
     }
 
     /// Stores what `member` has responded in an exchange that began at `asked_at`.

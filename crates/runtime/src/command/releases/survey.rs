@@ -19,9 +19,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::NodeName;
-use catga_host::{join_all, timeout};
+use catga_host::timeout;
 use catga_journal::Role;
-use futures_util::FutureExt;
+use futures_util::future::join_all;
 
 use super::assessment::{Assessment, SurveyedPeer};
 use super::{ReleaseGate, SurveyResult};
@@ -170,8 +170,7 @@ impl Survey<'_> {
         let asked_at = host.now();
         let mut members = self.peers.members();
         members.retain(|member| member.name != *own_name);
-        let requests =
-            members.iter().map(|member| release_of(self.peers, &member.name).boxed()).collect();
+        let requests = members.iter().map(|member| release_of(self.peers, &member.name));
         let answers = join_all(requests).await;
 
         let mut peers = Vec::new();

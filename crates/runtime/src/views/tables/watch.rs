@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{NodeName, Offset, ReadTable};
-use catga_host::{Task, join_all, timeout};
-use futures_util::FutureExt;
+use catga_host::{Task, timeout};
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 
 use super::TableState;
@@ -233,7 +233,7 @@ impl TableWatch {
     async fn replacements(&self, peers: &dyn PeerCalls, outage: &Outage) -> Vec<Replacement> {
         let mut members = peers.members();
         members.retain(|member| member.name != self.commands.node.name);
-        let asked = members.iter().map(|member| release_of(peers, &member.name).boxed()).collect();
+        let asked = members.iter().map(|member| release_of(peers, &member.name));
         let answers = join_all(asked).await;
 
         // A peer must be strictly ahead. A peer at the same offset may have the same outage, and not have noticed yet.

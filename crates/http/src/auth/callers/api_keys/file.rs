@@ -100,15 +100,9 @@ pub(super) fn entry(caller: &Principal, hash: &[u8; 32]) -> String {
     lines.extend(caller.tenant.as_deref().map(|tenant| format!("tenant = {}", quoted(tenant))));
     lines.push(format!("grants = [{}]", grants.join(", ")));
     lines.extend(caller.until.map(|until| format!("expires = \"{until}\"")));
-    format!("\n[[key]]\n{}\nsha256 = \"{}\"\n", lines.join("\n"), hex(hash))
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    format!("\n[[key]]\n{}\nsha256 = \"{}\"\n", lines.join("\n"), hex::encode(hash))
 }
 
 fn unhex(text: &str) -> Option<[u8; 32]> {
-    let digits: Vec<u32> = text.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-    let bytes = digits.chunks_exact(2).map(|pair| (pair[0] << 4 | pair[1]) as u8);
-    bytes.collect::<Vec<_>>().try_into().ok().filter(|_| digits.len() == 64)
+    hex::decode(text).ok()?.try_into().ok()
 }

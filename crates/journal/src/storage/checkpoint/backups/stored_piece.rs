@@ -83,16 +83,11 @@ impl StoredPiece {
     pub(super) fn of_name(name: &str) -> Option<Self> {
         let (stem, extension) = name.rsplit_once('.')?;
         let kind = PieceKind::ALL.into_iter().find(|kind| kind.extension() == extension)?;
-        let (hex, rest) = stem.split_once('-')?;
+        let (digits, rest) = stem.split_once('-')?;
         let (length, born) = rest.split_once('-').unwrap_or((rest, "0"));
         let length = u64::from_str_radix(length, 16).ok()?;
         let mut hash = [0; 32];
-        if hex.len() != 64 || !hex.is_ascii() {
-            return None;
-        }
-        for (byte, place) in hash.iter_mut().zip((0..).step_by(2)) {
-            *byte = u8::from_str_radix(&hex[place..place + 2], 16).ok()?;
-        }
+        hex::decode_to_slice(digits, &mut hash).ok()?;
         let stored = Self { kind, length, hash, born: born.parse().ok()? };
         (stored.name() == name).then_some(stored)
     }
@@ -100,10 +95,7 @@ impl StoredPiece {
 
 impl fmt::Display for StoredPiece {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for byte in self.hash {
-            write!(f, "{byte:02x}")?;
-        }
-        write!(f, "-{:016x}", self.length)?;
+        write!(f, "{}-{:016x}", hex::encode(self.hash), self.length)?;
         if self.born > 0 {
             write!(f, "-{}", self.born)?;
         }
