@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 
 use catga_core::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
 use rmp_serde::decode::{Error, ReadRefReader};
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The maximum nesting of structs, lists and maps. Decoding is recursive, and payloads may be malicious.
@@ -74,16 +74,51 @@ impl StreamFormat for MessagePack {
 
 /// Rejects a payload that could overflow the stack through a type such as `Not(Box<Self>)`.
 ///
-/// `set_max_depth` does not count a variant (rmp-serde, `deserialize_enum`). Without a type, a variant is a map, and
-/// counts.
-fn check_nesting(bytes: &[u8]) -> Result<(), DecodeError> {
+/// `set_max_depth` does not count a variant (rmp-serde, `deserialize_enum`). Here a variant is a map, and counts. This
+/// is a loop, since skipping so many levels with `IgnoredAny` overflows the stack of a debug build.
+fn check_nesting(mut rest: &[u8]) -> Result<(), DecodeError> {
     // Each level takes at least one byte.
-    if bytes.len() < DEPTH_WITH_VARIANTS_MAX {
+    if rest.len() <= DEPTH_WITH_VARIANTS_MAX {
         return Ok(());
     }
-    let mut decoder = Decoder::from_read_ref(bytes);
-    decoder.set_max_depth(DEPTH_WITH_VARIANTS_MAX);
-    IgnoredAny::deserialize(&mut decoder).map(drop).map_err(DecodeError::new)
+    // For each open array or map, the number of its unread values.
+    let mut levels = Vec::new();
+    loop {
+        if let Some((values, after_header)) = split_header(rest) {
+            if levels.len() == DEPTH_WITH_VARIANTS_MAX {
+                return Err(DecodeError::new(Error::DepthLimitExceeded));
+            }
+            levels.push(values);
+            rest = after_header;
+        } else {
+            rmpv::decode::read_value_ref(&mut rest).map_err(DecodeError::new)?;
+        }
+        while levels.last() == Some(&0) {
+            levels.pop();
+        }
+        let Some(unread) = levels.last_mut() else { return Ok(()) };
+        *unread -= 1;
+    }
+}
+
+/// If `bytes` begin with an array or a map, returns the number of its items or of its keys and values, and the bytes
+/// after its header.
+fn split_header(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (&marker, rest) = bytes.split_first()?;
+    let (length, rest) = match marker {
+        0x80..=0x9f => (u64::from(marker & 0xf), rest),
+        0xdc | 0xde => {
+            let (length, rest) = rest.split_first_chunk()?;
+            (u16::from_be_bytes(*length).into(), rest)
+        }
+        0xdd | 0xdf => {
+            let (length, rest) = rest.split_first_chunk()?;
+            (u32::from_be_bytes(*length).into(), rest)
+        }
+        _ => return None,
+    };
+    let is_map = matches!(marker, 0x80..=0x8f | 0xde | 0xdf);
+    Some((if is_map { 2 * length } else { length }, rest))
 }
 
 /// Rejects bytes after the value. The decoder does not show its position, but only at the end does it lack a marker.
@@ -122,6 +157,8 @@ impl Format for Json {
 
 #[cfg(test)]
 mod tests {
+    use serde::de::IgnoredAny;
+
     use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -206,12 +243,37 @@ mod tests {
         #[derive(Serialize, Deserialize)]
         enum Filter {
             All,
-            Not(Box<Self>),
+            Not(Option<Box<Self>>),
         }
         let nested = |levels| [b"\x81\xa3Not".repeat(levels), b"\xa3All".to_vec()].concat();
+        assert!(MessagePack::decode::<Filter>(&nested(1280)).is_ok());
+        assert!(MessagePack::decode::<Filter>(&nested(1281)).is_err());
         assert!(MessagePack::decode::<Filter>(&nested(20_000)).is_err());
         let two = [vec![0x92], nested(1024), nested(1024)].concat();
         assert!(MessagePack::decode::<Vec<Filter>>(&two).is_ok());
+    }
+
+    #[test]
+    fn deep_variants_are_found_behind_values_of_any_length() {
+        use std::collections::BTreeMap;
+
+        #[derive(Serialize, Deserialize)]
+        enum Filter {
+            All,
+            Not(Box<Self>),
+        }
+        type Payload = (Vec<u32>, BTreeMap<u32, String>, Filter);
+        for length in [0, 15, 16, 65_536] {
+            let list = (0..length).collect();
+            let map = (0..length).map(|key| (key, "a".to_owned())).collect();
+            let payload: Payload = (list, map, Filter::All);
+            let mut bytes = Vec::new();
+            MessagePack::encode(&payload, &mut bytes).expect("plain values");
+            let (start, all) = bytes.split_at(bytes.len() - b"\xa3All".len());
+            let nested = |levels| [start, &b"\x81\xa3Not".repeat(levels), all].concat();
+            assert!(MessagePack::decode::<Payload>(&nested(300)).is_ok(), "{length}");
+            assert!(MessagePack::decode::<Payload>(&nested(1280)).is_err(), "{length}");
+        }
     }
 
     #[test]
