@@ -2,10 +2,10 @@
 
 mod callee;
 
-use std::io;
+use std::io::{self, Read};
 
 use catga::applications::transport::{CallRequest, header};
-use catga::host::without_mark;
+use catga::host::{decode_text, without_mark};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use serde::de::IgnoredAny;
@@ -110,8 +110,7 @@ fn exported<'a>(messages: &'a [Value], name: &str) -> Result<&'a Value, CommandE
 /// The JSON in the argument or in standard input.
 fn body(json: String) -> Result<String, CommandError> {
     let json = match &*json {
-        "-" => io::read_to_string(io::stdin())
-            .map_err(|why| format!("cannot read standard input: {why}"))?,
+        "-" => standard_input().map_err(|why| format!("cannot read standard input: {why}"))?,
         _ => json,
     };
     match serde_json::from_slice::<IgnoredAny>(without_mark(json.as_bytes())) {
@@ -120,6 +119,12 @@ fn body(json: String) -> Result<String, CommandError> {
             Err(CommandError::new("invalid-message", format!("the message is not JSON: {why}")))
         }
     }
+}
+
+fn standard_input() -> io::Result<String> {
+    let mut bytes = Vec::new();
+    io::stdin().read_to_end(&mut bytes)?;
+    Ok(decode_text(&bytes)?)
 }
 
 fn key(text: &str) -> Result<String, &'static str> {
