@@ -212,7 +212,7 @@ impl Registry {
                 Ok(listing)
             })
         });
-        listing.await
+        Ok(listing.await?)
     }
 
     /// The local address on the route to the server; IPv4 unless `may_be_v6`. None if there is no route, as with a
