@@ -182,9 +182,9 @@ fn errors_name_ports_in_use_and_invalid_options() {
     let port = program.port.to_string();
     let (code, output) = run_to_end(&[], &[("PORT", &port)]);
     assert_eq!(code, 1, "{output}");
-    assert!(output.contains(&port) && output.contains("PORT"), "{output}");
+    assert!(output.contains(&format!(":{port}: ")) && output.contains("PORT"), "{output}");
     let (code, output) = run_to_end(&[], &[("PORT", "99999")]);
-    assert!(code == 1 && output.contains("99999"), "{output}");
+    assert!(code == 1 && output.contains("`99999`"), "{output}");
     for options in [&["--nodes", "4"][..], &["--node", "1"], &["--nodes"]] {
         let (code, output) = run_to_end(options, &[]);
         assert_eq!(code, 2, "{options:?}");
