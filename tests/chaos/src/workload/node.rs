@@ -56,7 +56,7 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
             kiosk::routes()
         }
     };
-    let variables = catga::Environment::of_process();
+    let variables = Environment::of_process();
     let nats = || Nats::from_variables(&variables).map(Nats::open_port);
     let (builder, servers) = match backend {
         Backend::Raft => (builder, None),
