@@ -549,7 +549,7 @@ export interface components {
          * @description Why a member has not answered.
          * @enum {string}
          */
-        CatgaMissingReason: "silent" | "older-build" | "no-operator-routes" | "stopping" | "too-large" | "unreadable";
+        CatgaMissingReason: "silent" | "no-operator-routes" | "stopping" | "too-large" | "unreadable";
         CatgaNamedSaga: {
             command: string;
             key: string;

@@ -28,7 +28,7 @@ pub(in crate::sagas) fn add_words_of_effect(effect: &Effect, add: AddWord<'_>) {
 
 fn add_words_of_event(event: &NewEvent, metadata: &Metadata, add: AddWord<'_>) {
     let Ok(SagaEvent { change: Some(change), .. }) = decode(&event.stream, &event.payload) else {
-        // A newer build has recorded the event. After an upgrade, this node must find it with the same summaries.
+        // The event is of an unknown kind. A release that knows it must find it with the same summaries.
         add(Search::ANY_WORD);
         return;
     };
