@@ -45,8 +45,6 @@ struct PeersState {
     /// Probability of a failure, in thousandths.
     chance: u64,
     calls: u64,
-    /// The engine version that all members report, if it is not the first.
-    engine_version: Option<u32>,
 }
 
 /// Calls from one node to the others.
@@ -70,11 +68,6 @@ impl SimulatedPeers {
     /// Sets the probability of random failures, in thousandths.
     pub fn lose_by_chance(&self, of_thousand: u64) {
         self.state.lock().chance = of_thousand;
-    }
-
-    /// Makes all members report that they support this engine version.
-    pub fn set_engine_version(&self, version: u32) {
-        self.state.lock().engine_version = Some(version);
     }
 
     /// Returns the number of calls.
@@ -173,12 +166,8 @@ impl PeerCalls for PeerLink {
                 true => MemberState::Available,
                 false => MemberState::Unreachable,
             };
-            let member = MemberStatus::new(name, state, leader == Some(node))
-                .with_endpoint(format!("http://localhost:{}", 5001 + node));
-            match self.peers.state.lock().engine_version {
-                Some(version) => member.with_engine_version(version),
-                None => member,
-            }
+            MemberStatus::new(name, state, leader == Some(node))
+                .with_endpoint(format!("http://localhost:{}", 5001 + node))
         });
         members.collect()
     }

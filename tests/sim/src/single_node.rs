@@ -5,7 +5,6 @@ use catga::prelude::*;
 use catga::{StartError, Wiring};
 use catga_cluster::{DataOptions, SingleNode, SingleNodeLog, open_single_node};
 use catga_core::NodeName;
-use catga_engine::KEYS_IN_STATE;
 use catga_host::Host;
 use catga_journal::Replica;
 use parking_lot::Mutex;
@@ -30,7 +29,7 @@ pub(crate) async fn start(
 ) -> Result<(Node, JournalHandle), StartError> {
     let opened = Arc::default();
     let backend = ObservedSingleNode { tuning: tuning.clone(), opened: Arc::clone(&opened) };
-    let limits = tuning.limits(host.now());
+    let limits = tuning.limits();
     let node = order_service::add(Catga::builder())
         .name(NAME)
         .host(host)
@@ -74,10 +73,6 @@ impl Backend for ObservedSingleNode {
         options.pace.interval = tuning.checkpoint_interval;
         options.pace.log_kept_bytes = tuning.log_kept_bytes;
         options.replica.limits = tuning.engine_limits();
-        if tuning.key_retention.is_some() && tuning.keys.is_multiple_of(2) {
-            // With this engine version the node holds its keys in memory, where their number is limited.
-            options.replica.engine_version_max = KEYS_IN_STATE - 1;
-        }
         options.replica.batch_effects_max = tuning.batch_effects_max;
         options.replica.appends_in_flight_max = tuning.appends_in_flight_max;
         let SingleNode { replica, journal, dir, .. } = open_single_node(host, options).await?;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use catga::prelude::*;
 use catga::status::{ClusterStatus, MemberState, NodeState};
-use catga::{Cluster, ENGINE_VERSION, StartError};
+use catga::{Cluster, StartError};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;
@@ -319,7 +319,7 @@ fn all_invalid_options_are_reported_together() {
             .secret("short")
             .heartbeat_interval(ms(400))
             .keepalive_timeout(ms(99))
-            .engine_version_max(ENGINE_VERSION + 1);
+            .engine_version_max(999);
         let why = refusal(cluster.start_with(0, shop(), config).await);
         for wrong in [
             "cluster id",

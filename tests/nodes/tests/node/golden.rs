@@ -204,6 +204,8 @@ async fn expect_whole(path: &Path) {
     }
     let tape = Tape::read(path).await;
     let node = start(&data, tape.as_ref(), false).await;
+    let engine_version = node.cluster().status().engine.active;
+    assert!(engine_version >= catga_engine::OLDEST_WRITTEN_ENGINE_VERSION, "{}", path.display());
     let mut orders = Vec::new();
     for order in &written.orders {
         orders.push(node.ask(GetOrder { id: order.id }).await.expect("it is there"));

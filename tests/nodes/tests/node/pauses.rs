@@ -135,9 +135,7 @@ impl Post {
 }
 
 fn cluster(host: &Arc<VirtualHost>) -> TestCluster {
-    let cluster = TestCluster::in_memory(host);
-    cluster.peers().set_engine_version(catga::ENGINE_VERSION);
-    cluster
+    TestCluster::in_memory(host)
 }
 
 async fn pause(node: &Node, work: &[(Pausable, &str)]) {

@@ -62,7 +62,6 @@ fn has_finding(node: &Node, code: &str) -> bool {
 fn new_subscriber_gets_the_events_of_a_canary_that_never_led() {
     catga_testkit::run(1, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let start = |it, names: &[&str]| cluster.start(it, parcels(&probe, NAMES[it], names));
         let older = start(0, &[]).await;
         order(&older, 1).await;
@@ -83,7 +82,6 @@ fn new_subscriber_gets_the_events_of_a_canary_that_never_led() {
 fn event_in_flight_keeps_its_key_in_a_rolling_rename() {
     catga_testkit::run(2, async |host| {
         let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let start = |it: usize, builder: Builder| {
             cluster.start(it, builder.name(NAMES[it]).host(host.clone()))
         };
@@ -107,7 +105,6 @@ fn handover_of_a_canary_that_never_delivered_changes_no_key() {
     for has_led in [false, true] {
         catga_testkit::run(5, async move |host| {
             let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
-            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
             let on = |it: usize, builder: Builder| builder.name(NAMES[it]).host(host.clone());
             let nodes = cluster.start_all(|it| on(it, charging::<0>(&keys))).await;
             nodes[1].shutdown().await;
@@ -263,7 +260,6 @@ fn balanced_nodes_pause_a_new_name_unless_the_programs_have_nothing_in_common() 
     for is_same in [true, false] {
         catga_testkit::run(4, async |host| {
             let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
             let program = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
             let leader = cluster.start(0, program(0, &[])).await;
             let older = cluster.start(1, program(1, &["ship"])).await;
@@ -287,7 +283,6 @@ fn balanced_nodes_pause_a_new_name_unless_the_programs_have_nothing_in_common() 
 fn event_that_a_balanced_node_attempts_during_the_pause_keeps_its_key() {
     catga_testkit::run(4, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let (on, keys) = (|it: usize| parcels(&probe, NAMES[it], &[]).balanced(), Keys::default());
         let leader = cluster.start(0, on(0)).await;
         let older = cluster.start(1, on(1).subscriber(Charge::<0>(keys.clone()))).await;
@@ -310,7 +305,6 @@ fn event_that_a_balanced_node_attempts_during_the_pause_keeps_its_key() {
 fn removed_canary_pauses_again_on_a_balanced_node() {
     catga_testkit::run(4, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        cluster.peers().set_engine_version(catga::ENGINE_VERSION);
         let on = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
         let mut nodes = cluster.start_all(|it| on(it, &["ship"])).await;
         for number in [1, 2] {
@@ -331,7 +325,6 @@ fn only_subscriber_of_a_program_pauses_beside_another_build_of_its_crate() {
     for is_release in [true, false] {
         catga_testkit::run(4, async |host| {
             let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
-            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
             let start = |it: usize, builder: Builder| {
                 cluster.start(it, builder.name(NAMES[it]).host(host.clone()).balanced())
             };

@@ -160,7 +160,6 @@ fn leaders_of_both_releases_take_turns_and_record_each_event_once() {
     for release in [joined, joined_at_once, kept] {
         catga_testkit::run(4, async move |host| {
             let (cluster, database) = (TestCluster::in_memory(&host), Database::new(&host));
-            cluster.peers().set_engine_version(catga::ENGINE_VERSION);
             database.calls.lock().failing = vec![(1, 1), (4, 2), (9, 1), (15, 2)];
             let builder = |it: usize| [apart, release, release][it](&database);
             let nodes =

@@ -157,8 +157,6 @@ impl TracedNodes {
             tokio::spawn(Server::new(node.clone(), routes).drain_on(std::future::pending()).run());
         }
         cluster.wait_until("all serve", || nodes.iter().all(|it| it.endpoint().is_some())).await;
-        // A command with a send would wait until the cluster has activated its engine version.
-        sleep(Duration::from_secs(2)).await;
         Self { cluster, nodes }
     }
 

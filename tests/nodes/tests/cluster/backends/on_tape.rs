@@ -9,6 +9,7 @@ use catga::prelude::*;
 use catga::status::MemberState;
 use catga::tools::{Which, restore_to_on};
 use catga::{Builder, DataDir, ENGINE_VERSION, FaultCode, Servers};
+use catga_engine::HIGHEST_ENGINE_VERSION;
 use catga_host::{Host, Open};
 use catga_testkit::disk::Lost;
 use catga_testkit::{VirtualHost, run};
@@ -201,20 +202,25 @@ fn of_two_processes_with_one_name_only_one_runs() {
 fn a_newer_engine_version_waits_for_a_stopped_node_until_it_is_removed() {
     run(1, async |host| {
         let (cluster, runs) = three_machines(&host);
-        let former = ENGINE_VERSION - 1;
-        let data = DataDir::new("/data").engine_version_max(former);
-        let older =
-            worker_at(&cluster, 0, "node1", &runs).data_dir(data).start().await.expect("it starts");
-        let newer = start_node(&cluster, 1, Worker, &runs).await;
+        let start = async |number: usize, name: &str, version: u32| {
+            let data = DataDir::new("/data").engine_version_max(version);
+            worker_at(&cluster, number, name, &runs)
+                .data_dir(data)
+                .start()
+                .await
+                .expect("it starts")
+        };
+        let older = start(0, "node1", ENGINE_VERSION).await;
+        let newer = start(1, "node2", HIGHEST_ENGINE_VERSION).await;
         host.sleep(3 * SECOND).await;
         older.shutdown().await;
         // This one has never seen the stopped node.
-        let late = start_node(&cluster, 2, Worker, &runs).await;
+        let late = start(2, "node3", HIGHEST_ENGINE_VERSION).await;
         for leader in [&newer, &late] {
             late.cluster().lead(leader.name().as_str()).await.expect("it leads");
             host.sleep(15 * SECOND).await;
             let status = leader.cluster().status();
-            assert_eq!((status.engine.active, status.sessions.len()), (former, 3));
+            assert_eq!((status.engine.active, status.sessions.len()), (ENGINE_VERSION, 3));
             assert_eq!(status.members[0].state, MemberState::Unreachable);
         }
         let refused = newer.cluster().remove("node3").await;
@@ -222,7 +228,7 @@ fn a_newer_engine_version_waits_for_a_stopped_node_until_it_is_removed() {
         newer.cluster().remove("node1").await.expect("removed");
         let is_done = || {
             let status = late.cluster().status();
-            status.engine.active == ENGINE_VERSION && status.sessions.len() == 2
+            status.engine.active == HIGHEST_ENGINE_VERSION && status.sessions.len() == 2
         };
         cluster.wait_until("the version is active and the session closed", is_done).await;
     });

@@ -41,10 +41,9 @@ impl ParcelShop {
         self.nodes[node].send(order).await.expect("ordered");
     }
 
-    /// The only finding is that of the first engine version, which keeps no cause of a subscriber's events.
     pub(crate) fn assert_recovered(&self, node: usize) {
         let findings = self.nodes[node].health().findings;
-        assert_eq!(findings.iter().map(|it| it.code).collect::<Vec<_>>(), ["metadata-dropped"]);
+        assert!(findings.is_empty(), "{findings:?}");
     }
 
     pub(crate) async fn shipped(&self) -> Vec<u64> {

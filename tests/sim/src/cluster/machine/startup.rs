@@ -36,7 +36,7 @@ impl Machine {
         self.workload.get().inspect(|(it, _)| _ = it.starts.fetch_add(1, Ordering::Relaxed));
         let backend =
             ObservedBackend { backend: self.backend(tuning), process: Arc::clone(&process) };
-        let started = self.program(tuning.limits(self.host.now())).backend(backend).start();
+        let started = self.program(tuning.limits()).backend(backend).start();
         let bank = self.workload.get().map(|(deployment, _)| Arc::clone(&deployment.world.bank));
         let led = Arc::clone(&self.led_from_restart_ms);
         let start = async move {
