@@ -176,6 +176,7 @@ pub mod tools;
 #[doc(hidden)]
 pub mod __private;
 
+pub use crate::admin::{Backup, Backups};
 #[cfg(feature = "cluster")]
 pub use crate::backend::cluster::{Cluster, InCluster};
 #[cfg(feature = "cluster")]
@@ -191,6 +192,7 @@ pub use crate::error::{Error, Result};
 #[cfg(feature = "json")]
 pub use crate::formats::Json;
 pub use crate::formats::MessagePack;
+pub use crate::history::At;
 pub use crate::password::Password;
 pub use crate::personal::{PersonErased, PersonStream, Personal};
 #[cfg(feature = "personal")]
@@ -244,43 +246,4 @@ pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
     Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
     Sending, SingletonResult, StartError, StartFault, States, Wiring,
-};
-
-// Old paths, which keep existing programs compiling. Every hidden re-export of the root is one of these. Guides and
-// examples use the documented path of an item, and generated code uses that path or `__private`.
-#[doc(hidden)]
-pub use crate::__private::Checkpointed;
-#[doc(hidden)]
-pub use crate::admin::{
-    Backup, BackupError, Backups, ClusterView, DeadLetter, Listing, MembershipChange,
-    MembershipError, People, SagaAnswer, SagaHandle, Sagas, Sends,
-};
-#[doc(hidden)]
-pub use crate::backend::{
-    Backend, CursorStore, Memory, OpenListener, Parts, PeerCalls, PeerError, PeerRequests,
-    ViewStore, journal,
-};
-#[doc(hidden)]
-pub use crate::history::{
-    At, EventPage, Events, HistoryCursor, LiveEvents, ParseCursorError, PastState, StateError,
-    StateHistory,
-};
-#[doc(hidden)]
-pub use crate::plumbing::{
-    CommandKind, ContractList, Durable, Each, EventVisitor, Folds, Identity, IndexName, Journalled,
-    Kind, MadeOf, Offers, OnFailure, Plain, QueryKind, ReadPast, Registrar, Scope, SnapshotCodec,
-    Stack, StartFrom, StreamPlace,
-};
-#[doc(hidden)]
-pub use crate::resilience::{Breaker, Rate, Retry};
-#[doc(hidden)]
-pub use crate::status::{
-    CertificateStatus, ClusterStatus, CompensationState, Health, MemberState, MemberStatus,
-    ModuleStatus, NodeState, ProjectionStatus, Quarantined, Rehearsal, SagaState, SagaStatus,
-    SagaSummary, ScheduleStatus, SendStatus, StepState, StepStatus, SubscriberState,
-    SubscriberStatus,
-};
-#[doc(hidden)]
-pub use crate::tables::{
-    SqlParams, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
 };

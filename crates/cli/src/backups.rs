@@ -4,9 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Servers;
+use catga::admin::{Backup, Backups};
 use catga::host::{Disk, Files};
 use catga::tools::{self, Which};
-use catga::{Backup, Backups, Servers};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 

@@ -8,9 +8,6 @@ use crate::syntax::errors::Errors;
 use crate::syntax::names::kebab_case;
 use crate::syntax::options::{Options, stored_name, word};
 
-/// The attribute, and its former name.
-const ATTRIBUTES: [&str; 2] = ["rejection", "refusal"];
-
 const KINDS: &[&str] = &[
     "Conflict",
     "NotFound",
@@ -82,8 +79,8 @@ fn rejections(item: &DeriveInput, errors: &mut Errors) -> Vec<Rejection> {
     match &item.data {
         Data::Enum(data) => {
             for attr in &item.attrs {
-                if let Some(name) = ATTRIBUTES.iter().find(|name| attr.path().is_ident(name)) {
-                    errors.on(attr, format!("`#[{name}(…)]` belongs on each variant"));
+                if attr.path().is_ident("rejection") {
+                    errors.on(attr, "`#[rejection(…)]` belongs on each variant");
                 }
             }
             data.variants
@@ -111,17 +108,15 @@ fn rejection(
     let mut code: Option<LitStr> = None;
     let mut kind = None;
     let mut is_transient = false;
-    for name in ATTRIBUTES {
-        let mut attribute = Options::new(name, &["code", "kind", "transient"]);
-        attribute.read_attributes(attrs, errors, |option, input| {
-            match option.to_string().as_str() {
-                "code" => code = Some(stored_name(option, input, "code = \"order.not-found\"")?),
-                "kind" => kind = Some(word(option, input, KINDS)?),
-                _ => is_transient = true,
-            }
-            Ok(())
-        });
-    }
+    let mut attribute = Options::new("rejection", &["code", "kind", "transient"]);
+    attribute.read_attributes(attrs, errors, |option, input| {
+        match option.to_string().as_str() {
+            "code" => code = Some(stored_name(option, input, "code = \"order.not-found\"")?),
+            "kind" => kind = Some(word(option, input, KINDS)?),
+            _ => is_transient = true,
+        }
+        Ok(())
+    });
     Rejection {
         pattern,
         code: match code {

@@ -58,7 +58,7 @@ pub fn derive_index_key(input: TokenStream) -> TokenStream {
 }
 
 #[doc = include_str!("domain_error.md")]
-#[proc_macro_derive(DomainError, attributes(domain_error, rejection, refusal))]
+#[proc_macro_derive(DomainError, attributes(domain_error, rejection))]
 pub fn derive_domain_error(input: TokenStream) -> TokenStream {
     domain_error::expand(input.into()).into()
 }

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga::{
-    Backend, Fault, MemberStatus, MembershipChange, MembershipError, NodeName, Parts, PeerCalls,
-    PeerError, PeerRequests,
-};
+use catga::admin::{MembershipChange, MembershipError};
+use catga::backend::{Backend, Parts, PeerCalls, PeerError, PeerRequests};
+use catga::status::MemberStatus;
+use catga::{Fault, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
 
 /// A backend, or its peers, that can fail the transfers of the leadership, as a leader does for a member whose disk is

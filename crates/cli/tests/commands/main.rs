@@ -25,10 +25,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use catga::admin::Backups;
 use catga::http::{AdminToken, ApiKeys, Https, Server, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
-use catga::{Backups, Limits, Personal, RootKeys, Routes};
+use catga::{Limits, Personal, RootKeys, Routes};
 use catga_cli::client::{Call, Client};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;

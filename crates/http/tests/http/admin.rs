@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use catga::{Backups, Limits, OnDisk};
+use catga::admin::Backups;
+use catga::{Limits, OnDisk};
 use catga_http::{AdminToken, AdminTokenError, Routes, ServeError, Server, post};
 use serde_json::{Value, json};
 

@@ -5,8 +5,10 @@ mod removal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use catga::Outcome;
+use catga::admin::MembershipError;
 use catga::prelude::*;
-use catga::{MembershipError, NodeState, Outcome};
+use catga::status::NodeState;
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shop::{CreateOrder, count, order, shop};
@@ -243,7 +245,7 @@ fn harmful_membership_changes_are_rejected() {
         cluster
             .wait_until("it is missed", || {
                 let members = nodes[0].cluster().status().members;
-                members.iter().any(|member| member.state == catga::MemberState::Unreachable)
+                members.iter().any(|member| member.state == catga::status::MemberState::Unreachable)
             })
             .await;
         // One of the two remaining members is dead.

@@ -44,7 +44,7 @@ struct Publish {
 #[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
 enum Refused {
     #[error("cannot use {0}")]
-    #[refusal(code = "note.refused")]
+    #[rejection(code = "note.refused")]
     Text(String),
 }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use catga::{Backend, Builder, DataDir, NodeName};
+use catga::backend::Backend;
+use catga::{Builder, DataDir, NodeName};
 use catga_engine::{Directive, Effect};
 use catga_testkit::VirtualHost;
 use catga_tests::office::*;

@@ -4,7 +4,8 @@ mod fleet;
 mod mishaps;
 mod tills;
 
-use catga::{FaultCode, MembershipError};
+use catga::FaultCode;
+use catga::admin::MembershipError;
 use catga_testkit::run;
 use catga_tests::name;
 

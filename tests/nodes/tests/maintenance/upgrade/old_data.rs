@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::backend::Backend;
+use catga::status::MemberState;
 use catga::tools::{Which, restore_on};
-use catga::{Backend, Builder, FaultCode, MemberState, NodeName, RootKeys};
+use catga::{Builder, FaultCode, NodeName, RootKeys};
 use catga_core::derive_uuid;
 use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION as OLDEST_WRITTEN;
 use catga_host::{Host, Open};
