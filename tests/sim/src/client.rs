@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{FaultCode, Outcome, ReadLevel, Replied};
+use catga::{Outcome, ReadLevel, Replied};
 use catga_host::Host;
 use fastrand::Rng;
 use order_cluster::messages::{CancelOrder, CreateOrder};

@@ -159,7 +159,7 @@ impl Admission {
             ));
         }
         if let Some(retention) = context.key_retention {
-            key_retention::check_key_retention(retention)
+            check_key_retention(retention)
                 .map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
         }
 

@@ -47,21 +47,6 @@ fn a_follower_begins_and_cancels_sagas_and_the_next_leader_goes_on() {
 }
 
 #[test]
-fn nothing_is_recorded_that_a_member_of_a_former_release_would_not_run() {
-    run(1, async |host| {
-        let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));
-        partner.set_transaction(|tx| {
-            tx.send(note("sent"));
-            ok("")
-        });
-        for node in &start(&cluster, &partner, 3).await {
-            assert_eq!(code(&node.send(Transact {}).await), Some(FaultCode::UpgradePending));
-            assert_eq!(code(&node.send(Flow { number: 0 }).await), Some(FaultCode::UpgradePending));
-        }
-    });
-}
-
-#[test]
 fn a_leader_whose_clock_is_years_ahead_fires_no_dates() {
     run(1, async |host| {
         let (cluster, partner) = (TestCluster::on_raft(&host, 1, 3), Partner::new(&host));

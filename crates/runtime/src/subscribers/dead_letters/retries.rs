@@ -22,7 +22,7 @@ use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
-use crate::subscribers::delivery::run::{Handled, Rerun, Unhandled, handle};
+use crate::subscribers::delivery::run::{Handled, Rerun, handle};
 
 /// How long one failing event may block all streams before it is set aside for later retries. If a failure is over
 /// within this time, all events are still delivered in journal order.
@@ -224,7 +224,7 @@ impl Retries {
     fn adjust_patience(&mut self, run: &FinishedRun, host: &dyn Host) {
         match &run.handled {
             Ok(_) => self.slowest_success = self.slowest_success.max(run.took),
-            Err(Unhandled::Failed(_)) if run.took > BLOCKING_TIME_MAX => {
+            Err(_) if run.took > BLOCKING_TIME_MAX => {
                 // Stay impatient long enough that the next attempt at this event starts in a task, even after the
                 // longest backoff.
                 let backoffs = 2 * BACKOFF.longest(u32::MAX);

@@ -10,7 +10,7 @@ use catga_core::{FaultKind, Offset, RecordedEvent};
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
-use super::run::{Rerun, Staged, Unhandled, permanent};
+use super::run::{Rerun, Staged, permanent};
 use super::target::{DeliveryError, SubscriptionTarget};
 use crate::base::work_error::WorkError;
 use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
@@ -51,8 +51,7 @@ impl OwnershipEpoch<'_> {
         loop {
             let staged = match self.retries.run(owner, event, attempt, rerun).await? {
                 None => return Ok(DeliveryOutcome::Running),
-                Some(Err(Unhandled::Stopped(reason))) => return Err(reason),
-                Some(Err(Unhandled::Failed(error))) => return failed_unless_draining(owner, error),
+                Some(Err(error)) => return failed_unless_draining(owner, error),
                 Some(Ok(staged)) => staged,
             };
 

@@ -1,12 +1,13 @@
 //! Helps to turn a subscriber's `Tx` into an effect. This file has the steps that differ from those for a command.
 //!
 //! [`from_tx`](crate::command::effect::from_tx) applies the common rules, and calls an [`Author`] for the rest. A
-//! delivery has no caller to answer, and it can wait where a command would be rejected.
+//! delivery has no caller to answer.
 
 use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
 
 use super::owner::Owner;
-use super::run::{Unhandled, permanent, transient};
+use super::run::{permanent, transient};
+use super::target::DeliveryError;
 use crate::command::effect::Author;
 use crate::command::sends::names::Replaced;
 use crate::command::sends::{Cause, SendOrigin};
@@ -43,14 +44,14 @@ impl<'a> DeliveryAuthor<'a> {
 }
 
 impl Author for DeliveryAuthor<'_> {
-    type Error = Unhandled;
+    type Error = DeliveryError;
 
-    fn not_admitted(fault: Fault) -> Unhandled {
+    fn not_admitted(fault: Fault) -> DeliveryError {
         fault.into()
     }
 
     /// Fails if the transaction already has a fault.
-    async fn admit_tx(&self, tx: &Tx) -> Result<(), Unhandled> {
+    async fn admit_tx(&self, tx: &Tx) -> Result<(), DeliveryError> {
         drop(tx.finish_in_place()?);
         Ok(())
     }
@@ -59,7 +60,7 @@ impl Author for DeliveryAuthor<'_> {
         false
     }
 
-    async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), Unhandled> {
+    async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), DeliveryError> {
         self.has_events = tx.with_staged(|staged| !staged.events.is_empty());
         if self.has_events || tx.has_sends() {
             let subscriber = self.owner.subscription.name;
@@ -71,20 +72,20 @@ impl Author for DeliveryAuthor<'_> {
     }
 
     /// A delivery has no answer, so the size is 0.
-    fn encode_answer(&mut self) -> Result<usize, Unhandled> {
+    fn encode_answer(&mut self) -> Result<usize, DeliveryError> {
         Ok(0)
     }
 
-    fn on_incomplete_view(&mut self) -> Result<(), Unhandled> {
-        Err(transient(GuardedViews::incomplete_view()).into())
+    fn on_incomplete_view(&mut self) -> Result<(), DeliveryError> {
+        Err(transient(GuardedViews::incomplete_view()))
     }
 
     #[cold]
-    fn too_large(&self, bytes: usize, limit: usize) -> Unhandled {
+    fn too_large(&self, bytes: usize, limit: usize) -> DeliveryError {
         let why = format!(
             "it emitted an event of {bytes} bytes; the limit is {limit} (`limits.answer_bytes`)"
         );
-        permanent(why).into()
+        permanent(why)
     }
 
     /// Accepts every transaction. The checks that a command makes here concern its caller, or its turn at a contended
@@ -94,7 +95,7 @@ impl Author for DeliveryAuthor<'_> {
         _staged: &Staged,
         _appended: &[StreamName],
         _requires_tag: bool,
-    ) -> Result<(), Unhandled> {
+    ) -> Result<(), DeliveryError> {
         Ok(())
     }
 

@@ -12,7 +12,6 @@ use std::time::Duration;
 use catga_core::{Fault, Offset, RecordedEvent, Source, Tx, ViewSet};
 
 use super::author::DeliveryAuthor;
-use super::outcome::StopReason;
 use super::owner::Owner;
 use super::target::{DeliveryError, DeliveryTarget};
 use crate::base::work_error::WorkError;
@@ -23,14 +22,7 @@ use crate::command::views::Decider;
 use crate::history::events::DELIVERY_WITH_TX;
 
 /// The result of one run of the subscriber. `Ok(None)` is a success with nothing to commit.
-pub(crate) type Handled = Result<Option<Staged>, Unhandled>;
-
-/// Why a run of the subscriber has no result to commit.
-pub(crate) enum Unhandled {
-    Failed(DeliveryError),
-    /// The owner has had to stop during the run, for example because the node shuts down.
-    Stopped(StopReason),
-}
+pub(crate) type Handled = Result<Option<Staged>, DeliveryError>;
 
 /// What one run of a subscriber has staged. The owner commits it together with the cursor.
 pub(crate) struct Staged {
@@ -148,18 +140,12 @@ async fn handle_with_tx(
 }
 
 /// Classifies the fault of a transaction that cannot be recorded.
-impl From<Fault> for Unhandled {
+impl From<Fault> for DeliveryError {
     fn from(fault: Fault) -> Self {
         if fault.is_permanent() {
-            return Self::Failed(DeliveryError::Permanent(fault.into()));
+            return Self::Permanent(fault.into());
         }
-        Self::Failed(transient(fault))
-    }
-}
-
-impl From<DeliveryError> for Unhandled {
-    fn from(error: DeliveryError) -> Self {
-        Self::Failed(error)
+        transient(fault)
     }
 }
 

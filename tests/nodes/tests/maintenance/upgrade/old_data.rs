@@ -46,7 +46,7 @@ impl Desk {
         tx: &mut Tx,
         delivery: &Delivery,
     ) -> Result<(), Fault> {
-        let id = tx.new_id();
+        let id: Uuid = tx.new_id();
         let incarnation = delivery.meta.as_ref().expect("it is recorded").position.incarnation;
         let is_public = id == derive_uuid(incarnation, tx.message_id(), 0, tx.now());
         self.has_public_id.lock().insert(event.customer.clone(), is_public);

@@ -26,7 +26,7 @@ use crate::subscribers::dead_letters::retries::FinishedRun;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::ownership_epoch::OwnershipEpoch;
 use crate::subscribers::delivery::processing::count_early_failure;
-use crate::subscribers::delivery::run::{Handled, Rerun, Unhandled, handle};
+use crate::subscribers::delivery::run::{Handled, Rerun, handle};
 use crate::subscribers::delivery::target::DeliveryError;
 
 /// An event that is read but not yet processed.
@@ -94,7 +94,7 @@ impl Slot {
     pub(super) fn is_decided(&self, index: usize) -> bool {
         match self.result() {
             // This result pauses the subscriber, so all earlier events are processed first.
-            Some(Err(Unhandled::Failed(DeliveryError::Unreadable(_)))) => index == 0,
+            Some(Err(DeliveryError::Unreadable(_))) => index == 0,
             Some(_) => true,
             None => matches!(self.state, SlotState::Barred),
         }
@@ -105,7 +105,7 @@ impl Attempted {
     /// Converts the attempt to a `FinishedRun`, which the owner uses instead of running the subscriber itself.
     pub(super) fn into_finished_run(mut self, owner: &Owner) -> FinishedRun {
         // If the attempt was postponed, shorten its wait by the time that the result has already spent in the window.
-        if let Err(Unhandled::Failed(DeliveryError::Postponed { wait, .. })) = &mut self.handled {
+        if let Err(DeliveryError::Postponed { wait, .. }) = &mut self.handled {
             *wait = wait.saturating_sub(owner.host().now() - self.ended);
         }
         FinishedRun { handled: self.handled, took: self.ended - self.began }
@@ -131,7 +131,7 @@ async fn first_attempts(owner: Owner, event: RecordedEvent) -> Attempted {
         let began = owner.host().now();
         let handled = handle(&owner, &event, failures + 1, Rerun::default()).await;
 
-        if let Err(Unhandled::Failed(DeliveryError::Failed(error))) = &handled
+        if let Err(DeliveryError::Failed(error)) = &handled
             && let Some(wait) = count_early_failure(&owner, error, &mut counted, started)
         {
             owner.subscription.retrying(&event, failures + 1, &error.text);
