@@ -54,7 +54,9 @@ impl Collector {
         let endpoint = settings.endpoint.to_string();
         let endpoint = endpoint.split('?').next().unwrap_or_default().to_owned();
         let exporter = TalliedExporter { exporter, io_thread, endpoint, tally: Arc::clone(&tally) };
-        let config = BatchConfigBuilder::default().with_max_queue_size(settings.queue_spans);
+        let config = BatchConfigBuilder::default()
+            .with_max_queue_size(settings.queue_spans)
+            .with_scheduled_delay(settings.batch_delay);
         Ok(Self { processor: BatchSpanProcessor::new(exporter, config.build()), tally })
     }
 

@@ -1,7 +1,9 @@
 //! Where the collector is, and how to talk to it (<https://opentelemetry.io/docs/specs/otel/protocol/exporter/>).
 //!
-//! The crates of OpenTelemetry read the variables for headers, compression, batches and resource attributes from the
-//! process. This module reads those that they cannot:
+//! The crates of OpenTelemetry read the variables for compression, the size of batches and resource attributes from the
+//! process. This module reads the others:
+//! - They would send the headers of the process to each collector. A program that gives other variables to
+//!   `layer_from` would so send the credentials of one collector to another.
 //! - They do not see the setting `traces.endpoint`, and their errors would show the password in an endpoint.
 //! - They know no variables for certificates, for proxies, or for switching traces off.
 //! - They apply no timeout to a client or a channel that is given to them.
@@ -10,10 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_client::Proxies;
-use catga_client::http::Uri;
+use catga_client::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use catga_host::tls_client::TlsClient;
 use opentelemetry_otlp::OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT as TIMEOUT;
+use opentelemetry_otlp::RetryPolicy;
 use opentelemetry_sdk::Resource;
+use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 
 use super::resource;
@@ -21,6 +25,12 @@ use super::variables::Variables;
 
 /// A busy node samples the calls of a whole second at its start. Their spans would overflow the SDK's default of 2048.
 const QUEUE_SPANS: u32 = 8192;
+
+/// How long a batch is retried. That outlasts the restart of a collector.
+const BATCH_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// How long a batch that is not full waits, in milliseconds.
+const BATCH_DELAY_MS: u32 = 1000;
 
 /// The variable of an option: that for traces if it is set, else that for all signals.
 macro_rules! option {
@@ -42,8 +52,12 @@ pub(super) enum Protocol {
 pub(super) struct CollectorSettings {
     pub(super) protocol: Protocol,
     pub(super) endpoint: Uri,
-    /// For each attempt. No retry begins later than this after the first attempt.
+    pub(super) headers: HeaderMap,
+    /// For each attempt.
     pub(super) timeout: Duration,
+    /// No retry begins later than this after the first attempt.
+    pub(super) batch_timeout: Duration,
+    pub(super) batch_delay: Duration,
     pub(super) queue_spans: usize,
     /// Some for `https`.
     pub(super) tls: Option<Arc<ClientConfig>>,
@@ -65,17 +79,28 @@ impl CollectorSettings {
         let endpoint = endpoint(variables, is_grpc)?;
         let is_tls = endpoint.scheme_str() == Some("https");
         let timeout = variables.timeout(option!(variables, "TIMEOUT")).unwrap_or(TIMEOUT);
+        let batch_timeout = variables.timeout("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(BATCH_TIMEOUT);
+        let delay_ms = variables.number("OTEL_BSP_SCHEDULE_DELAY", 0).unwrap_or(BATCH_DELAY_MS);
         let queue_spans = variables.number("OTEL_BSP_MAX_QUEUE_SIZE", 1).unwrap_or(QUEUE_SPANS);
         Ok(Some(Self {
             protocol,
             endpoint,
-            timeout: timeout.min(variables.timeout("OTEL_BSP_EXPORT_TIMEOUT").unwrap_or(timeout)),
+            headers: headers(variables),
+            timeout: timeout.min(batch_timeout),
+            batch_timeout,
+            // With no delay, the thread of the processor would never sleep.
+            batch_delay: Duration::from_millis(delay_ms.max(1).into()),
             queue_spans: queue_spans as usize,
             tls: is_tls.then(|| tls(variables, is_grpc)).transpose()?,
             proxies: Proxies::of(variables.environment),
             resource: resource::detect(variables.text("OTEL_SERVICE_NAME")),
         }))
     }
+}
+
+/// Retries a batch until its timeout.
+pub(super) fn retry_policy() -> RetryPolicy {
+    RetryPolicy::default().with_max_retries(usize::MAX).with_max_delay(Duration::from_secs(5))
 }
 
 /// An endpoint or the exporter `otlp` asks for traces. An SDK needs neither, since its program has asked.
@@ -130,6 +155,30 @@ fn endpoint(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Uri, String>
         matches!(url.scheme_str(), Some("http" | "https")) && !host.is_empty() && is_plain
     });
     url.ok_or_else(|| format!("{name} must be a URL without a user or a password, such as {usual}"))
+}
+
+/// Reads `name=value,name=value`. No warning shows a value.
+fn headers(variables: &mut Variables<'_>) -> HeaderMap {
+    let variable = option!(variables, "HEADERS");
+    let text = variables.secret(variable).map_err(|error| variables.ignore(variable, error));
+    let text = text.ok().flatten().unwrap_or_default();
+    let entries = text.split(',').filter(|entry| !entry.trim().is_empty());
+    let mut headers = HeaderMap::new();
+    for (number, entry) in (1..).zip(entries) {
+        if header(entry).is_none_or(|(name, value)| headers.try_append(name, value).is_err()) {
+            let entry = format!("entry {number} of {variable}");
+            variables.ignore(&entry, "it must be a header, such as api-key=1234");
+        }
+    }
+    headers
+}
+
+fn header(entry: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = entry.split_once('=')?;
+    let value: Vec<u8> = percent_decode_str(value.trim()).collect();
+    let mut value = HeaderValue::try_from(value).ok()?;
+    value.set_sensitive(true);
+    Some((name.trim().parse().ok()?, value))
 }
 
 fn tls(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Arc<ClientConfig>, String> {
@@ -235,6 +284,7 @@ mod tests {
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
             ("OTEL_EXPORTER_OTLP_TIMEOUT", "-1"),
             ("OTEL_SERVICE_NAME", "\"shop\""),
+            ("OTEL_EXPORTER_OTLP_HEADERS", "api-key: 1234"),
             ("OTEL_SDK_DISABLED", "1"),
             ("OTEL_TRACES_EXPORTER", "zipkin"),
         ] {
@@ -246,10 +296,11 @@ mod tests {
 
     #[test]
     fn a_timeout_of_0_is_no_limit() {
-        let timeout = |given| read(given).expect("valid").0.expect("settings").timeout;
+        let timeout = |given: &[_]| read(given).expect("valid").0.expect("settings").timeout;
         let none = ("OTEL_EXPORTER_OTLP_TIMEOUT", "0");
-        let of_batches = [none, ("OTEL_BSP_EXPORT_TIMEOUT", "7")];
-        assert!(timeout(&of_batches[..1]) > Duration::from_secs(30 * 86_400));
-        assert_eq!(timeout(&of_batches), Duration::from_millis(7));
+        let unlimited = [none, ("OTEL_BSP_EXPORT_TIMEOUT", "0")];
+        let limited = [none, ("OTEL_BSP_EXPORT_TIMEOUT", "7")];
+        assert!(timeout(&unlimited) > Duration::from_secs(30 * 86_400));
+        assert_eq!(timeout(&limited), Duration::from_millis(7));
     }
 }

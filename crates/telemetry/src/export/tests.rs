@@ -87,15 +87,12 @@ fn is_in_process_with(test: &str, variables: &[(&str, &str)]) -> bool {
 
 #[test]
 fn a_batch_is_retried_if_the_collector_may_take_it_later_and_counted_if_it_is_refused() {
-    if !is_in_process_with("a_batch_is_retried", &[("OTEL_BSP_SCHEDULE_DELAY", "1")]) {
-        return;
-    }
     for protocol in protocols() {
-        let answers = vec![Answer::Refuses(400, 3), Answer::Refuses(503, 14)];
+        // OpenTelemetry's own policy ends after four attempts.
+        let answers = [&[Answer::Refuses(400, 3)][..], &[Answer::Refuses(503, 14); 4]].concat();
         let collector = Collector::start(None, answers);
-        let (tracer, node) =
-            exporting(&collector, protocol, &[("OTEL_EXPORTER_OTLP_TIMEOUT", "0")]);
-        for (name, attempts) in [("refused", 1), ("retried", 2)] {
+        let (tracer, node) = exporting(&collector, protocol, &[("OTEL_BSP_SCHEDULE_DELAY", "0")]);
+        for (name, attempts) in [("refused", 1), ("retried", 5)] {
             call(&node, name, None, || ());
             (0..attempts).for_each(|_| assert_eq!(first_name(&collector.next().1), name));
         }
@@ -125,8 +122,7 @@ fn a_batch_without_a_response_is_reported_without_the_token_of_its_endpoint() {
     for protocol in protocols() {
         let mut collector = Collector::start(None, vec![Answer::Hangs]);
         collector.endpoint.push_str("?token=hunter2");
-        let (tracer, node) =
-            exporting(&collector, protocol, &[("OTEL_EXPORTER_OTLP_TIMEOUT", "200")]);
+        let (tracer, node) = exporting(&collector, protocol, &[("OTEL_BSP_EXPORT_TIMEOUT", "200")]);
         call(&node, "late", None, || ());
         tracer.shut_down(WAIT);
         assert_eq!(node.lost_spans(), 1, "{protocol}");
@@ -139,7 +135,7 @@ fn a_batch_without_a_response_is_reported_without_the_token_of_its_endpoint() {
 fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
     let of_process = [
         ("OTEL_EXPORTER_OTLP_COMPRESSION", "GZIP"),
-        ("OTEL_EXPORTER_OTLP_HEADERS", "invalid, Authorization=Bearer%2012%2534"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "api-key=of-another-collector"),
         ("OTEL_RESOURCE_ATTRIBUTES", "service.name=other,team=sales"),
     ];
     if !is_in_process_with("spans_go_compressed", &of_process) {
@@ -159,6 +155,8 @@ fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
             ("OTEL_EXPORTER_OTLP_CERTIFICATE", &*file("ca", &ca.pem())),
             ("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE", &file("certificate", &client.certificate)),
             ("OTEL_EXPORTER_OTLP_TRACES_CLIENT_KEY", &file("key", &client.key)),
+            ("OTEL_EXPORTER_OTLP_HEADERS", "invalid, Authorization=Bearer%2012%2534"),
+            ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", ""),
             ("OTEL_SERVICE_NAME", "shop"),
         ];
         let (tracer, node) = exporting(&collector, protocol, &variables);
@@ -166,6 +164,7 @@ fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
         tracer.shut_down(WAIT);
         let (head, spans) = collector.next();
         assert_eq!(head.headers["authorization"], "Bearer 12%34");
+        assert_eq!(head.headers.get("api-key"), None, "{protocol}");
         let encoding = if protocol == "grpc" { "grpc-encoding" } else { "content-encoding" };
         assert_eq!(head.headers[encoding], "gzip");
         assert_eq!(spans.scope_spans[0].spans[0].trace_state, "shop=a1");

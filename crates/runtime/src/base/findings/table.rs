@@ -187,7 +187,7 @@ findings! {
     NeedsOperator, "info" {
         /// A part of this [module](../guide/modules.md) has a health warning.
         ModuleDegraded = "module-degraded" (pub module), Cause, "The module {module} is degraded on {node}";
-        /// The collector has refused the last batch of spans, or could not be reached. Check its address and the
+        /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
         /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
         SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
         /// Wait: the node [folds all events again](../reference/view-rules.md#a-new-executable), and serves the
