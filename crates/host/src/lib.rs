@@ -54,7 +54,8 @@ pub use network::{Accept, Connection, Duplex, Listener};
 pub use stop_signals::StopSignals;
 pub use task::{AbortOnDrop, Task, TaskEnd, TaskHandle};
 pub use text::{
-    UnknownEncoding, decode_text, read_text, read_verbatim_text, saved_text, trimmed, without_mark,
+    TEXT_FILE_BYTES_MAX, UnknownEncoding, decode_text, read_text, read_verbatim_text, saved_text,
+    trimmed, without_mark,
 };
 pub use timeout::{Elapsed, Timeout, timeout};
 pub use tokio_host::TokioHost;

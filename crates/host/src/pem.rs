@@ -19,6 +19,8 @@ use x509_parser::nom::multi::many0;
 
 use crate::text::{UnknownEncoding, decode_lossy, read_bytes, trim_lines};
 
+const BEGIN: &str = "-----BEGIN ";
+
 /// Reads the file at `path` as [`decode`] does. Blocks.
 ///
 /// # Errors
@@ -42,8 +44,13 @@ pub fn decode(pem: &[u8], from: impl Display) -> Result<String, String> {
     }
     let (text, is_exact) = decode_lossy(pem);
     // Comments between the blocks may have any encoding.
-    if !is_exact && !text.contains("-----BEGIN ") {
+    if !is_exact && !text.contains(BEGIN) {
         return Err(format!("{from} cannot be read: {UnknownEncoding}"));
+    }
+    // PowerShell's `>>` appends UTF-16 to a file in UTF-8. The blocks of one part would vanish in silence.
+    let of_any_encoding = String::from_utf8_lossy(pem).replace('\0', "");
+    if text.matches(BEGIN).count() < of_any_encoding.matches(BEGIN).count() {
+        return Err(format!("{from} mixes UTF-8 and UTF-16; save its parts as UTF-8"));
     }
     // Concatenated files have a byte-order mark each, and may lack their last line end.
     let text = text.replace('\u{feff}', "\n").replace("----------BEGIN ", "-----\n-----BEGIN ");
@@ -168,6 +175,16 @@ mod tests {
         let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAQID\r\n-----END CERTIFICATE-----\r\n";
         let saved: Vec<u8> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(certificates_in(&saved, "ca.pem"), Ok(vec![vec![1, 2, 3].into()]));
+    }
+
+    #[test]
+    fn a_bundle_in_two_encodings_is_refused() {
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAQID\n-----END CERTIFICATE-----\n";
+        let wide: Vec<u8> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for parts in [[pem.as_bytes(), &wide], [&wide, pem.as_bytes()]] {
+            let error = certificates_in(&parts.concat(), "ca.pem").expect_err("a part is lost");
+            assert_eq!(error, "ca.pem mixes UTF-8 and UTF-16; save its parts as UTF-8");
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 /// The size limit of a text file.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+pub const TEXT_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The byte-order mark.
 const MARK: char = '\u{feff}';
@@ -83,8 +83,8 @@ pub fn read_verbatim_text(path: &Path) -> io::Result<String> {
 
 pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
+    std::fs::File::open(path)?.take(TEXT_FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > TEXT_FILE_BYTES_MAX {
         return Err(io::Error::other("it is larger than 1 MiB"));
     }
     Ok(bytes)

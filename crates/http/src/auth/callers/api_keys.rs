@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::{fs, future};
 
 use axum::http::request::Parts;
-use catga_host::{BoxFuture, Host};
+use catga_host::{BoxFuture, Host, TEXT_FILE_BYTES_MAX};
 use sha2::{Digest, Sha256};
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, SecurityScheme};
 
@@ -84,7 +84,7 @@ impl ApiKeys {
     /// The key itself is not stored. This call blocks.
     ///
     /// # Errors
-    /// When the caller or the file is invalid, or the file is in UTF-16 or cannot be written.
+    /// When the caller or the file is invalid, or the file is in UTF-16, is full or cannot be written.
     pub fn add(path: impl AsRef<Path>, caller: &Principal) -> Result<String, ApiKeysError> {
         let path = path.as_ref();
         let failed = |reason: &dyn ToString| ApiKeysError::new(path, reason.to_string());
@@ -95,9 +95,14 @@ impl ApiKeys {
         let mut file = open_to_append(path).map_err(|error| failed(&error))?;
         let entry = file::entry(caller, &Sha256::digest(&key).into());
         parse(path, &(read(path)? + &entry))?;
+        let saved = fs::read(path).map_err(|error| failed(&error))?;
         // The entry is in UTF-8, and would spoil a file in UTF-16.
-        if str::from_utf8(&fs::read(path).map_err(|error| failed(&error))?).is_err() {
+        if str::from_utf8(&saved).is_err() {
             return Err(failed(&"a key cannot be added to a file in UTF-16; save it as UTF-8"));
+        }
+        // No node could read the file any more, and so all its keys would stop working.
+        if (saved.len() + entry.len()) as u64 > TEXT_FILE_BYTES_MAX {
+            return Err(failed(&"another key would make the file larger than 1 MiB"));
         }
         // One write, so that neither a server nor another `add` sees a part of the entry.
         let written = file.write_all(entry.as_bytes()).and_then(|()| file.sync_all());

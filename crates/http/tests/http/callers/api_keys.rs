@@ -61,6 +61,16 @@ async fn a_key_from_elsewhere_is_accepted_as_a_bearer_token() {
 }
 
 #[test]
+fn no_key_is_added_to_a_file_that_would_get_too_large_to_read() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = dir.path().join("keys.toml");
+    fs::write(&file, "#".repeat((1 << 20) - 10) + "\n").expect("it is written");
+    let error = ApiKeys::add(&file, &Principal::new("billing")).expect_err("it is full");
+    assert!(error.to_string().contains("larger than 1 MiB"), "{error}");
+    assert!(ApiKeys::in_file(&file).is_ok());
+}
+
+#[test]
 fn the_errors_of_a_file_name_the_cause_and_no_key() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("keys.toml");
