@@ -96,7 +96,7 @@ impl ArchivedSegments {
         for names in names.chunk_by(|one, other| one.incarnation == other.incarnation) {
             // A merged segment overlaps its sources, so the best file may change wherever one begins or ends.
             let bounds = names.iter().flat_map(|name| [name.first - 1, name.last]);
-            let mut bounds: Vec<u64> = bounds.collect::<Vec<_>>();
+            let mut bounds: Vec<u64> = bounds.collect();
             bounds.sort();
             bounds.dedup();
             for range in bounds.windows(2).map(|pair| pair[0] + 1..=pair[1]) {
