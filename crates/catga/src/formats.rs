@@ -1,5 +1,8 @@
 //! The formats of payloads. A value goes in and bytes come out, or the reverse.
 
+#[cfg(test)]
+mod fuzz;
+
 use std::io::{Read, Write};
 
 use catga_core::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
@@ -35,7 +38,7 @@ impl Format for MessagePack {
         if is_json(bytes) {
             return serde_json::from_slice(bytes).map_err(DecodeError::new);
         }
-        check_nesting(bytes)?;
+        check_nesting(bytes, DEPTH_WITH_VARIANTS_MAX)?;
         let mut decoder = Decoder::from_read_ref(bytes);
         decoder.set_max_depth(DEPTH_MAX);
         let value = T::deserialize(&mut decoder).map_err(DecodeError::new)?;
@@ -76,16 +79,16 @@ impl StreamFormat for MessagePack {
 ///
 /// `set_max_depth` does not count a variant (rmp-serde, `deserialize_enum`). Here a variant is a map, and counts. This
 /// is a loop, since skipping so many levels with `IgnoredAny` overflows the stack of a debug build.
-fn check_nesting(mut rest: &[u8]) -> Result<(), DecodeError> {
+fn check_nesting(mut rest: &[u8], depth_max: usize) -> Result<(), DecodeError> {
     // Each level takes at least one byte.
-    if rest.len() <= DEPTH_WITH_VARIANTS_MAX {
+    if rest.len() <= depth_max {
         return Ok(());
     }
     // For each open array or map, the number of its unread values.
     let mut levels = Vec::new();
     loop {
         if let Some((values, after_header)) = split_header(rest) {
-            if levels.len() == DEPTH_WITH_VARIANTS_MAX {
+            if levels.len() == depth_max {
                 return Err(DecodeError::new(Error::DepthLimitExceeded));
             }
             levels.push(values);
