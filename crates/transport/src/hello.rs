@@ -41,7 +41,7 @@ pub(crate) struct Hello {
     /// True if the sender can prove the local secret.
     #[prost(bool, tag = "10")]
     pub(crate) local_secret: bool,
-    /// The silence after which the sender closes a connection. Zero before protocol 1.4.
+    /// The silence after which the sender closes a connection.
     #[prost(uint32, tag = "11")]
     pub(crate) keepalive_timeout_ms: u32,
 }
@@ -53,7 +53,7 @@ pub(crate) struct PeerIdentity {
     /// The address that the peer advertises.
     pub(crate) address: Address,
     pub(crate) protocol: Protocol,
-    /// The keepalive timeout of the peer; zero if its build states none.
+    /// The keepalive timeout of the peer.
     pub(crate) keepalive_timeout: Duration,
 }
 

@@ -68,7 +68,7 @@ impl Enrolment {
     #[must_use]
     pub fn with_env(mut self) -> Self {
         let variables = Environment::of_process();
-        // An invalid path is reported by `Cluster::with_env`, or when the file is read.
+        // An invalid path is reported when the file is read.
         let file = |name| variables.path(name).unwrap_or_else(|wrong| Some(wrong.value.into()));
         self.authority.ca = file("CLUSTER_TLS_CA").or(self.authority.ca);
         self.authority.key = file("CLUSTER_TLS_CA_KEY").or(self.authority.key);

@@ -151,7 +151,8 @@ impl Node {
     /// the events that neither subscriber has processed. When this returns, the request is durable, and the node that
     /// runs the successor carries it out later. If a rollback runs `name` again, that subscriber takes its work back.
     ///
-    /// A successor that an earlier build of Catga has started gets only the dead letters and the events behind them.
+    /// A successor whose stored cursor does not say where it began gets only the dead letters and the events behind
+    /// them.
     ///
     /// With `each = "node"`, the successor continues at the cursor of `name`. Call this on each node.
     ///

@@ -65,8 +65,6 @@ impl Cluster {
         }
         #[cfg(not(feature = "tls"))]
         peer_tls::reject(cluster).map_err(Error::from_text)?;
-        // Checked here, since `Enrolment::with_env` returns no errors.
-        Environment::of_process().path("CLUSTER_TLS_CA_KEY")?;
         node.engine_version_max.assign(&mut self.engine_version_max)?;
         let port = http.port.get()?;
         let bind = http.bind.get()?;

@@ -253,7 +253,7 @@ async fn a_malformed_answer_leaves_its_batch_in_doubt() {
 }
 
 #[tokio::test]
-async fn after_a_rollback_of_the_callee_each_call_is_sent_alone_and_runs_once() {
+async fn if_the_callee_refuses_batches_each_call_is_sent_alone_and_runs_once() {
     let mut server = server("");
     deny_pings(&mut server).await;
     let payments = transport(&server, "payments", "payments");
@@ -262,16 +262,16 @@ async fn after_a_rollback_of_the_callee_each_call_is_sent_alone_and_runs_once() 
     drop(serving);
     payments.flush().await;
 
-    let (mut former, mut batches) = (Scripted::start(&server).await, [0; 2]);
+    let (mut refusing, mut batches) = (Scripted::start(&server).await, [0; 2]);
     for batches in &mut batches {
         let serve = async {
             let mut bodies = BTreeSet::new();
             while bodies.len() < 64 {
-                let request = former.next().await;
+                let request = refusing.next().await;
                 let status = if is_batch(&request) { "400" } else { "200" };
                 *batches += usize::from(is_batch(&request));
                 assert!(is_batch(&request) || bodies.insert(request.payload.to_vec()));
-                former.respond(request, &[(header::STATUS, status)]).await;
+                refusing.respond(request, &[(header::STATUS, status)]).await;
             }
         };
         tokio::join!(serve, charge_many(&orders));

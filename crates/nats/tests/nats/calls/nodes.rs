@@ -266,13 +266,13 @@ async fn the_address_of_a_node_takes_only_what_the_queue_group_would_get() {
 async fn nodes_that_refuse_proofs_keep_their_share() {
     let server = server("");
     let (node, _serving) = serve(&transport(&server, "payments", "payments")).await;
-    let (former, mut nodes) = (client(&server, "payments").await, Vec::new());
+    let (refusing, mut nodes) = (client(&server, "payments").await, Vec::new());
     for _ in 0..9 {
-        let requests = former.queue_subscribe("catga-call.payments.*.>", "payments".to_owned());
+        let requests = refusing.queue_subscribe("catga-call.payments.*.>", "payments".to_owned());
         nodes.push(requests.await.expect("subscribed"));
     }
     let pings = "catga-reply.payments.payments.nodes.ping";
-    former.request(pings, Bytes::new()).await.expect("the server has the subscriptions");
+    refusing.request(pings, Bytes::new()).await.expect("the server has the subscriptions");
     let (orders, mut calls) = (transport(&server, "orders", "orders"), 0);
     let answer = async {
         let mut requests = futures_util::stream::select_all(nodes);
@@ -281,7 +281,7 @@ async fn nodes_that_refuse_proofs_keep_their_share() {
             calls += usize::from(!is_batch);
             let (mut headers, reply) = (HeaderMap::new(), request.reply.expect("a subject"));
             headers.insert("Catga-Status", if is_batch { "400" } else { "200" });
-            former.publish_with_headers(reply, headers, Bytes::new()).await.expect("sent");
+            refusing.publish_with_headers(reply, headers, Bytes::new()).await.expect("sent");
         }
     };
     tokio::select! {

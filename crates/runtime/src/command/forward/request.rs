@@ -78,7 +78,10 @@ pub(crate) enum ReadRequestError {
     TooLarge(usize, usize),
     #[error("it is malformed: {0}")]
     Malformed(String),
-    #[error("it has version {0} of the protocol between nodes, and this node supports {VERSION}")]
+    #[error(
+        "it has version {0} of the protocol between nodes, and this node supports {VERSION}; \
+         stop all nodes, and start them with one build"
+    )]
     UnknownVersion(u32),
 }
 

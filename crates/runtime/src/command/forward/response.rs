@@ -179,7 +179,8 @@ fn decode_body(bytes: Bytes) -> Result<ResponseBody, String> {
     let response = wire::Response::decode(bytes).map_err(|error| error.to_string())?;
     if response.version != VERSION {
         return Err(format!(
-            "it has version {} of the protocol between nodes, and this node supports {VERSION}",
+            "it has version {} of the protocol between nodes, and this node supports {VERSION}; \
+             stop all nodes, and start them with one build",
             response.version
         ));
     }

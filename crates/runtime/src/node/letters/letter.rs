@@ -22,7 +22,7 @@ pub struct Letter {
     pub attempts: u32,
     /// The last error, which may be shortened.
     pub error: String,
-    /// The wall time of the last attempt; `None` for a send that an earlier build has given up.
+    /// The wall time of the last attempt; `None` for a job whose stored record has none.
     pub at: Option<Timestamp>,
     /// The number of later events that wait behind it. For a table, it counts effects.
     pub waiting: usize,

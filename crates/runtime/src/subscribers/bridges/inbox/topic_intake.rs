@@ -12,8 +12,8 @@ use std::time::Duration;
 use catga_broker::{Topic, Unavailable};
 use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
+use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
 
 use super::intake::{Intake, Interruption};
 use super::partition::PartitionIntake;
@@ -30,9 +30,7 @@ impl Intake<'_> {
     /// Reads all partitions of `topic`, until this node no longer owns the inbox.
     pub(super) async fn take_topic(&self, topic: &dyn Topic) {
         let mut known_partitions = BTreeSet::new();
-        // A reader never fails. It returns a `Result` only to have the same type as the tasks of jobs, so that the
-        // binary contains one copy of `FuturesUnordered` for both.
-        let mut readers = FuturesUnordered::<BoxFuture<'_, Result<(), Fault>>>::new();
+        let mut readers = FuturesUnordered::<BoxFuture<'_, ()>>::new();
         loop {
             let wait =
                 if known_partitions.is_empty() { Duration::ZERO } else { DISCOVERY_INTERVAL };
@@ -48,7 +46,7 @@ impl Intake<'_> {
             for partition in partitions {
                 if known_partitions.insert(partition.clone()) {
                     let reader = PartitionIntake::new(self, topic, partition);
-                    readers.push(Box::pin(reader.run().map(Ok)));
+                    readers.push(Box::pin(reader.run()));
                 }
             }
         }
