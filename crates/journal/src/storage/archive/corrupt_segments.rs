@@ -1,3 +1,4 @@
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
@@ -19,8 +20,8 @@ impl CorruptSegments {
     #[cold]
     pub(crate) fn report(&self, first: u64, error: &SegmentError) {
         let mut segments = self.segments.lock();
-        if !segments.contains_key(&first) {
-            segments.insert(first, None);
+        if let Entry::Vacant(entry) = segments.entry(first) {
+            entry.insert(None);
             tracing::error!(%error, "history segment is corrupt");
             self.noticed.notify_one();
         }
