@@ -108,7 +108,7 @@ pub(crate) async fn check_replaced(
         |command: &str| running.is_some_and(|running| running == command || is_called_by_handler);
 
     let mut replacements = replacements(sends);
-    for (name, _) in &replacements {
+    for name in replacements.keys() {
         // Look for a send under the name's other spelling (see `other_spelling`). Skip that if the transaction uses
         // both spellings, since it then means two different sends.
         if !ran_ahead

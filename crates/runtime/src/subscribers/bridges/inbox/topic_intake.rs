@@ -10,7 +10,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{Topic, Unavailable};
-use catga_core::{Fault, NO_CONTEXT};
+use catga_core::NO_CONTEXT;
 use catga_host::BoxFuture;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
