@@ -73,8 +73,11 @@ impl Conduit {
         self.node.get()?.catch_up().await?;
         let email = normal(given.email.trim()).to_lowercase();
         let user = self.users.by(User::EMAIL).is(email).first().await?;
-        // Sign-up tells anyone whether an address is taken, so a quicker answer reveals nothing more.
-        let user = user.ok_or(Rejection::WrongLogin)?;
+        let Some(user) = user else {
+            // An unknown address must take as long as a wrong password.
+            hash_password(given.password, Uuid::nil()).await?;
+            return Err(Rejection::WrongLogin.into());
+        };
         let hash = user.hash.expose().clone();
         let verify = move |argon2: Argon2| {
             argon2.verify_password(normal(given.password.expose()).as_bytes(), hash.as_str())
