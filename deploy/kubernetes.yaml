@@ -127,9 +127,7 @@ spec:
             # Kubernetes stops a pod while it removes its endpoint, and load balancers notice that later.
             - name: DRAIN_WAIT
               value: 10s
-            # The addresses of the ingress controller. Narrow this range to those of its pods.
-            - name: TRUSTED_PROXIES
-              value: 10.0.0.0/8
+            # Behind an ingress controller, set TRUSTED_PROXIES to the addresses of its pods.
           # A node may need minutes to read its data before it listens.
           startupProbe:
             httpGet:
