@@ -37,6 +37,18 @@ fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {
 }
 
 #[test]
+fn a_principal_or_a_tenant_above_its_limit_is_refused() {
+    for (name, limit) in [(header::PRINCIPAL, 510), (header::TENANT, 255)] {
+        let mut headers = request::new("a.b", 1, Bytes::new(), &Context::default()).headers;
+        headers.set(name, "%2E".repeat(limit));
+        assert!(CallHeaders::read(&headers).is_ok(), "{name}");
+        headers.set(name, "a".repeat(limit + 1));
+        let fault = CallHeaders::read(&headers).map(drop).expect_err(name);
+        assert_eq!(fault.message(), format!("the header `{name}` must be at most {limit} bytes"));
+    }
+}
+
+#[test]
 fn an_answer_crosses_unchanged_and_a_changed_problem_is_no_reply() {
     catga_fuzz::target!(2_000, 256, |input: &[u8]| {
         let mut choices = Choices::new(input);

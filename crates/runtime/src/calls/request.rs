@@ -21,8 +21,11 @@ use crate::command::sends::RemoteCause;
 /// The media type of a body that uses its message's own serialization format.
 pub(super) const OWN_FORMAT: &str = "application/vnd.catga.message";
 
-/// The maximum size of an idempotency key or a correlation id.
+/// The maximum size of an idempotency key, a tenant or a correlation id.
 const TEXT_BYTES_MAX: usize = 255;
+
+/// The maximum size of a principal: a server admits 255 bytes for an id, and as many for its prefix.
+const PRINCIPAL_BYTES_MAX: usize = 2 * TEXT_BYTES_MAX;
 
 /// The ASCII characters that are percent-encoded in a correlation id. Non-ASCII characters are always encoded.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
@@ -177,8 +180,8 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
     let mut context = Context::default();
     context.key = parsed(headers, header::KEY, "1 to 255 characters of ASCII", bounded)?;
     context.key_retention = parsed(headers, header::REMEMBERED, "milliseconds", millis)?;
-    context.principal = parsed(headers, header::PRINCIPAL, "percent-encoded UTF-8", decoded)?;
-    context.tenant = parsed(headers, header::TENANT, "percent-encoded UTF-8", decoded)?;
+    context.principal = read_name(headers, header::PRINCIPAL, PRINCIPAL_BYTES_MAX)?;
+    context.tenant = read_name(headers, header::TENANT, TEXT_BYTES_MAX)?;
     context.after = parsed(headers, header::POSITION, "a position", |text| text.parse().ok())?;
     let failed_attempts =
         parsed(headers, header::FAILED_ATTEMPTS, "a number", |text| text.parse().ok())?;
@@ -199,6 +202,15 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
 
 fn millis(text: &str) -> Option<Duration> {
     text.parse().ok().map(Duration::from_millis)
+}
+
+/// Reads a principal or a tenant. It is bounded, since each event of the call records it.
+fn read_name(headers: &Headers, header: &str, bytes_max: usize) -> Result<Option<Arc<str>>, Fault> {
+    let name = parsed(headers, header, "percent-encoded UTF-8", decoded)?;
+    if name.as_ref().is_some_and(|name| name.len() > bytes_max) {
+        return Err(malformed(header, &format!("at most {bytes_max} bytes")));
+    }
+    Ok(name)
 }
 
 fn decoded(percent_encoded: &str) -> Option<Arc<str>> {
