@@ -79,6 +79,12 @@ pub enum ServeError {
         "the variable {0} is blank, so the server would admit all clients: set a value, or unset it"
     )]
     BlankVariable(String),
+    /// These files and variables have settings, and the node has no configuration that would apply them.
+    #[error(
+        "the node does not apply {}: add `.config(&Config::load()?)` to its builder, or remove what is not meant for it",
+        .0.join(", ")
+    )]
+    UnreadSettings(Vec<String>),
     /// Settings of the configuration are invalid. Each reason names their lines or variables.
     #[error("the settings are invalid: {}", .0.join("; "))]
     Settings(Vec<String>),

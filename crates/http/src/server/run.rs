@@ -79,10 +79,10 @@ impl Server {
         };
         let knows_callers = routes.knows_callers();
         unread_settings::warn_of_invisible_characters();
-        unread_settings::check_without_config(&node)?;
         if !knows_callers {
             unread_settings::check(&node)?;
         }
+        unread_settings::check_without_config(&node)?;
         let apps = routes.assemble(node.clone(), &settings)?;
         let Routers { regular, spare, plain } = match &*origins {
             [] => apps,

@@ -1,4 +1,5 @@
-//! Detects settings that the program has not read, so that a server does not run unauthenticated by mistake.
+//! Detects settings that the program has not read, so that a server does not run unauthenticated, or on other data, by
+//! mistake.
 
 use std::env;
 use std::path::Path;
@@ -14,7 +15,7 @@ use crate::ServeError;
 const OF_CALLERS: [(&str, &str, &str); 2] =
     [("httptokens", "TOKENS", "ISSUER"), ("httpapikeys", "API_KEYS", "FILE")];
 
-/// For a server without callers: fails if a variable was meant to configure them, and warns of an unread `catga.toml`.
+/// For a server without callers: fails if a variable was meant to configure them.
 pub(super) fn check(node: &Node) -> Result<(), ServeError> {
     let is_configured = node.configured_settings().is_some();
     let meant = names().find_map(|name| Some((setting_of_callers(visible_name(&name))?, name)));
@@ -38,14 +39,6 @@ pub(super) fn check(node: &Node) -> Result<(), ServeError> {
             "the variable {name} has no effect, and the server admits all clients: is it {meant}?"
         );
     }
-    let has_file = names().any(|name| visible_name(&name) == "CATGA_CONFIG")
-        || Path::new("catga.toml").exists();
-    if has_file && !is_configured {
-        tracing::warn!(
-            "the server does not apply catga.toml or CATGA_CONFIG, so it ignores their tokens, API keys, HTTPS and \
-             rates: add `.config(&Config::load()?)` to the builder of the node"
-        );
-    }
     Ok(())
 }
 
@@ -59,46 +52,44 @@ pub(super) fn warn_of_invisible_characters() {
     }
 }
 
-/// For a node without a configuration: warns of the variables that it has not applied. Fails if one was meant to put
-/// its journal on a server.
+/// Fails if the node has no configuration, and a setting was given that only a configuration applies.
 pub(super) fn check_without_config(node: &Node) -> Result<(), ServeError> {
-    // A configuration applies them, or warns.
     if node.configured_settings().is_some() {
         return Ok(());
     }
+    let mut unread = Vec::new();
+    if Path::new("catga.toml").exists() {
+        unread.push("catga.toml".to_owned());
+    }
+    unread.extend(names().filter(|name| visible_name(name) == "CATGA_CONFIG"));
+
     let settings = SETTINGS.read(&Environment::of_process());
-    let warn = |name: &str, instead: &str| {
-        tracing::warn!(
-            "the variable {name} has no effect, and the node {instead}: add `.config(&Config::load()?)` to the \
-             builder of the node, or unset it"
-        );
-    };
-    if let Ok(Some(given)) = settings.node.data_dir.get() {
-        let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
-        match node.data_dir() {
-            // The program has read the variable itself.
-            Some(dir)
-                if dir.starts_with(&given) || real(dir).starts_with(real(given.as_path())) => {}
-            Some(dir) => warn("DATA_DIR", &format!("keeps its data in {}", dir.display())),
-            None => warn("DATA_DIR", "has no data directory"),
-        }
+    if let Ok(Some(given)) = settings.node.data_dir.get()
+        && !has_data_in(node, &given)
+    {
+        unread.push("DATA_DIR".to_owned());
     }
     if settings.cluster.members.is_set() && !node.has_peers() {
-        warn("CLUSTER_MEMBERS", "has no peers");
+        unread.push("CLUSTER_MEMBERS".to_owned());
     }
     for (name, setting) in names().filter_map(nested_setting) {
-        let is_journal = setting.path() == SETTINGS.journal.r#in.path();
-        if is_journal && matches!(node.cluster().status().guarantees.log, "raft" | "memory") {
-            let why = "it has no effect, so the journal is not on that server: add `.config(&Config::load()?)` to the \
-                       builder of the node, or unset it";
-            return Err(setting.error(why).into());
-        }
-        // Functions such as `NatsOptions::from_env` read the variables that have a name of their own.
-        if name != setting.variable() || name.starts_with("CATGA__") {
-            warn(&name, &format!("does not apply `{}`", setting.path()));
+        let is_unread = if setting.path() == SETTINGS.journal.r#in.path() {
+            matches!(node.cluster().status().guarantees.log, "raft" | "memory")
+        } else {
+            // Functions such as `NatsOptions::from_env` read the variables that have a name of their own.
+            name != setting.variable() || name.starts_with("CATGA__")
+        };
+        if is_unread {
+            unread.push(name);
         }
     }
-    Ok(())
+    if unread.is_empty() { Ok(()) } else { Err(ServeError::UnreadSettings(unread)) }
+}
+
+/// True if the data directory of `node` is `given`, or lies in it: the program has read the variable itself.
+fn has_data_in(node: &Node, given: &Path) -> bool {
+    let real = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+    node.data_dir().is_some_and(|dir| dir.starts_with(given) || real(dir).starts_with(real(given)))
 }
 
 /// Returns `name` with the setting to which a configuration would give its value, if it has a form like `Http__Port`.

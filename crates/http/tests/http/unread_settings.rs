@@ -13,12 +13,10 @@ const IS_PROGRAM: &str = "TEST_IS_PROGRAM";
 /// Makes the program read the configuration.
 const CONFIGURED: (&str, &str) = ("TEST_IS_CONFIGURED", "1");
 
-const WARNING: &str = "the server does not apply catga.toml or CATGA_CONFIG";
-
 /// Starts and stops a server without callers in `dir`, and returns its log.
 fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
     let mut command = Command::new(env::current_exe().expect("the test has a path"));
-    command.args(["--exact", "unread_settings::an_unread_file_is_a_warning"]).current_dir(dir);
+    command.args(["--exact", "unread_settings::an_unread_file_stops_the_server"]).current_dir(dir);
     command.env_clear().env(IS_PROGRAM, "1").envs(variables.iter().copied());
     String::from_utf8(command.output().expect("it runs").stderr).expect("UTF-8")
 }
@@ -40,21 +38,26 @@ async fn program() {
 }
 
 #[tokio::test]
-async fn an_unread_file_is_a_warning() {
+async fn an_unread_file_stops_the_server() {
     if env::var_os(IS_PROGRAM).is_some() {
         return program().await;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let warns = |variables| {
-        let log = run_in(dir.path(), variables);
-        assert!(log.contains("serving"), "{log}");
-        log.contains(WARNING)
-    };
-    assert!(!warns(&[("HTTP_API_KEYS_URL", "of another program")]));
-    assert!(warns(&[("CATGA_CONFIG", "shop.toml")]));
-    assert!(warns(&[("\u{feff}CATGA_CONFIG", "shop.toml")]));
+    let log = run_in(dir.path(), &[("HTTP_API_KEYS_URL", "of another program")]);
+    assert!(log.contains("serving"), "{log}");
+    for name in ["CATGA_CONFIG", "\u{feff}CATGA_CONFIG"] {
+        assert_unread(&run_in(dir.path(), &[(name, "shop.toml")]), name);
+    }
     fs::write(dir.path().join("catga.toml"), "").expect("written");
-    assert!(warns(&[]));
+    assert_unread(&run_in(dir.path(), &[]), "catga.toml");
+    let log = run_in(dir.path(), &[CONFIGURED]);
+    assert!(log.contains("serving"), "{log}");
+}
+
+#[track_caller]
+fn assert_unread(log: &str, names: &str) {
+    let error = format!("does not apply {names}: add `.config(&Config::load()?)`");
+    assert!(log.contains(&error) && !log.contains("serving"), "{log}");
 }
 
 #[test]
@@ -110,34 +113,30 @@ fn similar_variables_of_the_program_do_not_stop_the_server() {
 }
 
 #[test]
-fn an_unread_variable_of_the_backend_is_a_warning() {
+fn an_unread_variable_of_the_backend_stops_the_server() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = ("DATA_DIR", "elsewhere");
     let log = run_in(dir.path(), &[data, ("CLUSTER_MEMBERS", "http://localhost:1")]);
-    for part in ["DATA_DIR has no effect", "CLUSTER_MEMBERS has no effect", "serving"] {
-        assert!(log.contains(part), "no {part}: {log}");
-    }
+    assert_unread(&log, "DATA_DIR, CLUSTER_MEMBERS");
     let log = run_in(dir.path(), &[data, CONFIGURED]);
-    assert!(!log.contains("DATA_DIR has no effect") && log.contains("serving"), "{log}");
+    assert!(log.contains("serving"), "{log}");
 }
 
 #[test]
 fn an_unread_choice_of_the_journal_stops_the_server() {
     let dir = tempfile::tempdir().expect("a directory");
     for name in ["Journal__In", "JOURNAL__IN", "CATGA__JOURNAL__IN"] {
-        let log = run_in(dir.path(), &[(name, "postgres")]);
-        assert!(log.contains("not on that server") && !log.contains("serving"), "{log}");
+        assert_unread(&run_in(dir.path(), &[(name, "postgres")]), name);
     }
 }
 
 #[test]
-fn other_unread_variables_of_settings_are_warnings() {
+fn other_unread_variables_of_settings_stop_the_server() {
     let dir = tempfile::tempdir().expect("a directory");
-    let unread = [("CATGA__LIMITS__RERUNS", "3"), ("Node__DataDir", "elsewhere")];
-    let log = run_in(dir.path(), &[unread, [("Nats__User", "app"), ("Journal__In", "")]].concat());
-    for (name, _) in unread {
-        assert!(log.contains(&format!("{name} has no effect")), "{log}");
+    for (name, value) in [("CATGA__LIMITS__RERUNS", "3"), ("Node__DataDir", "elsewhere")] {
+        assert_unread(&run_in(dir.path(), &[(name, value)]), name);
     }
+    let log = run_in(dir.path(), &[("Nats__User", "app"), ("Journal__In", "")]);
     assert!(log.contains("serving") && !log.contains("Nats__User"), "{log}");
 }
 
