@@ -194,6 +194,7 @@ pub(crate) struct Program {
     pub(crate) outlines: Vec<SagaOutline>,
     /// The settings from the node's configuration; `None` without a configuration.
     pub(crate) settings: Option<Arc<Settings>>,
+    pub(crate) has_layers: bool,
 }
 
 /// The metrics of a node, and the state of its health checks.
@@ -348,6 +349,11 @@ impl Node {
     #[doc(hidden)]
     pub fn configured_settings(&self) -> Option<&Arc<Settings>> {
         self.0.program.settings.as_ref()
+    }
+
+    /// True if the builder of the node, or one of its modules, has an edge layer or a handler layer.
+    pub fn has_layers(&self) -> bool {
+        self.0.program.has_layers
     }
 
     /// True if the node accepts the connections of peers.

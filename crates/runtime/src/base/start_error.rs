@@ -93,6 +93,17 @@ pub enum StartFault {
         /// What is wrong.
         reason: String,
     },
+    /// A layer was added after something that it would not wrap, and so not guard.
+    #[error(
+        "the layer `{layer}` would not wrap `{missed}`, which is added before it; move its `.edge(…)` or `.layer(…)` \
+         up, or put it into a `.module(…)` with the services that it is for"
+    )]
+    LateLayer {
+        /// The Rust type of the layer.
+        layer: &'static str,
+        /// The first service, subscriber or import before it.
+        missed: &'static str,
+    },
     /// A service could not be built.
     #[error("the service `{service}` could not be built: {reason}")]
     ServiceFailed {

@@ -13,7 +13,6 @@
 //! - [`start`] runs the steps and opens the journal, unless [`help`] finds an argument such as `--help`.
 //! - [`overrides`] applies the configuration, which may replace the backend through [`any_backend`].
 //! - [`assembly`] collects what the steps add, and [`wiring`] gives each service its dependencies.
-//! - [`unused_layers`] reports the layers that wrap nothing.
 
 mod any_backend;
 mod applications;
@@ -25,9 +24,9 @@ mod module;
 mod overrides;
 mod shards;
 mod start;
-mod unused_layers;
 mod wiring;
 
+use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 
@@ -43,15 +42,14 @@ pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
 use self::overrides::ConfigOverride;
 pub use self::overrides::Overridable;
-use self::unused_layers::UnusedLayers;
 pub use self::wiring::Wiring;
 use crate::maintenance::backups::BackupSchedule;
-use crate::{Backend, Export, Inbox, Limits, Memory, Schedule};
+use crate::{Backend, Export, Inbox, Limits, Memory, Schedule, StartFault};
 
 /// Builds and starts a node.
 ///
-/// A layer wraps the services and subscribers that are added after it; the first layer is the outermost. A layer that
-/// is added after the last service wraps nothing, which the node reports as the health warning `layer-unused`.
+/// Add the layers first; the first one is the outermost. A layer after a service, a subscriber or an import prevents the
+/// start, since it would not guard them. To wrap only some services, put them into a [module](Self::module).
 ///
 /// [`start`](Self::start) reports all configuration errors at once.
 ///
@@ -117,7 +115,10 @@ struct Options {
     exports: Vec<Export>,
     /// True if [`Builder::import`] was called. The configuration needs to know this before any step has run.
     has_imports: bool,
-    unused_layers: UnusedLayers,
+    /// The name of the first service, subscriber or import. A layer that is added from then on would not wrap it.
+    first_wrapped: Option<&'static str>,
+    /// True if the builder or one of its modules has a layer.
+    has_layers: bool,
     /// Set by [`Builder::backup_every`].
     backups: Option<BackupSchedule>,
     /// Set by [`Builder::found_anyway`].
@@ -155,11 +156,20 @@ impl<B, E: Layer, H: Layer> Builder<B, E, H> {
     fn with_service<S: Service>(mut self, make: MakeService<S>) -> Self {
         let edge_layers = self.edge_layers.clone();
         let handler_layers = self.handler_layers.clone();
-        self.options.unused_layers.add_service();
+        self.options.first_wrapped.get_or_insert(type_name::<S>());
         self.steps.push(Box::new(move |assembly| {
             assembly.add_service(make, edge_layers, handler_layers)
         }));
         self
+    }
+
+    /// Notes that the layer `L` is added. That prevents the start if it comes too late to wrap everything.
+    fn note_layer<L>(&mut self) {
+        self.options.has_layers = true;
+        if let Some(missed) = self.options.first_wrapped {
+            let fault = StartFault::LateLayer { layer: type_name::<L>(), missed };
+            self.steps.push(Box::new(move |assembly| assembly.wiring.faults.push(fault)));
+        }
     }
 }
 
@@ -259,17 +269,17 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 
     /// Adds an edge layer, which runs once per call on the node that was called.
-    pub fn edge<L: Layer>(self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
-        let Self { mut options, backend, edge_layers, handler_layers, steps } = self;
-        options.unused_layers.add_edge_layer::<L>();
+    pub fn edge<L: Layer>(mut self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
+        self.note_layer::<L>();
+        let Self { options, backend, edge_layers, handler_layers, steps } = self;
         let edge_layers = Arc::new(Stack::new(edge_layers, layer));
         Builder { options, backend, edge_layers, handler_layers, steps }
     }
 
     /// Adds a handler layer, which wraps each attempt of a handler and each delivery.
-    pub fn layer<L: Layer>(self, layer: L) -> Builder<B, E, Stack<Arc<H>, L>> {
-        let Self { mut options, backend, edge_layers, handler_layers, steps } = self;
-        options.unused_layers.add_handler_layer::<L>();
+    pub fn layer<L: Layer>(mut self, layer: L) -> Builder<B, E, Stack<Arc<H>, L>> {
+        self.note_layer::<L>();
+        let Self { options, backend, edge_layers, handler_layers, steps } = self;
         let handler_layers = Arc::new(Stack::new(handler_layers, layer));
         Builder { options, backend, edge_layers, handler_layers, steps }
     }
@@ -296,7 +306,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn subscriber<T: Subscriber>(mut self, subscriber: T) -> Self {
         let handler_layers = self.handler_layers.clone();
-        self.options.unused_layers.use_handler_layers();
+        self.options.first_wrapped.get_or_insert(type_name::<T>());
         self.steps.push(Box::new(move |assembly| {
             let views = assembly.wiring.views.take_views();
             // Subscriber methods with the same name share a subscription only within one service. This subscriber has

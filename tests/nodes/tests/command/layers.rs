@@ -93,14 +93,6 @@ async fn layers_run_in_the_order_of_registration() {
     assert!(take().contains(&"inner < order.not-found".to_owned()));
 }
 
-#[tokio::test]
-async fn layer_wraps_only_services_added_after_it() {
-    let trail = Trail::default();
-    let node = shop().layer(Tracing("late", trail.clone())).start().await.expect("starts");
-    node.send(CreateOrder::for_customer("ann")).await.expect("created");
-    assert!(trail.lock().expect("not poisoned").is_empty());
-}
-
 /// Notes each delivery, and fails the first attempt of the subscriber `mail`.
 struct FailFirstMail(Trail);
 
@@ -142,19 +134,21 @@ async fn layer_wraps_each_attempt_of_each_subscriber() {
 }
 
 #[tokio::test]
-async fn a_layer_that_wraps_nothing_is_a_finding() {
-    let orders = || Catga::builder().service(|n| Orders { book: n.projection() });
+async fn a_layer_that_would_miss_a_service_prevents_the_start() {
     let mail = |_: &mut catga::Wiring| Mail(Arc::default());
-    for (node, is_unused) in [
-        (orders().edge(OnlyAnn).start().await, true),
-        (orders().layer(OnlyAnn).start().await, true),
-        (orders().edge(OnlyAnn).service(mail).start().await, false),
-        (orders().layer(OnlyAnn).module("mail", |m| m.service(mail)).start().await, false),
-        (Catga::builder().module("mail", |m| m.service(mail).layer(OnlyAnn)).start().await, true),
-        (Catga::builder().layer(OnlyAnn).start().await, false),
+    let builder = Catga::builder;
+    for (started, missed) in [
+        (shop().edge(OnlyAnn).start().await, "Orders"),
+        (shop().layer(OnlyAnn).start().await, "Orders"),
+        (shop().edge(OnlyAnn).service(mail).start().await, "Orders"),
+        (shop().module("mail", |m| m.service(mail).layer(OnlyAnn)).start().await, "Mail"),
+        (builder().module("mail", |m| m.service(mail)).edge(OnlyAnn).start().await, "Mail"),
     ] {
-        let findings = node.expect("starts").health().findings;
-        let is_named = findings.iter().any(|it| it.message.contains("OnlyAnn` never runs"));
-        assert_eq!(is_named, is_unused, "{findings:?}");
+        let error = started.expect_err(missed).to_string();
+        assert!(error.contains("OnlyAnn` would not wrap"), "{error}");
+        assert!(error.contains(&format!("::{missed}`, which is added before it")), "{error}");
     }
+    let scoped = shop().module("mail", |m| m.layer(OnlyAnn).service(mail));
+    scoped.start().await.expect("the layer of a module is only for that module");
+    builder().layer(OnlyAnn).start().await.expect("a node needs no service");
 }

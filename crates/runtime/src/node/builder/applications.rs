@@ -29,7 +29,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     pub fn import<C: DeclaredContract>(mut self, import: Import<C>) -> Self {
         let edge_layers = self.edge_layers.clone();
         let options = import.options;
-        self.options.unused_layers.use_edge_layers();
+        self.options.first_wrapped.get_or_insert("Builder::import");
         self.options.has_imports = true;
 
         self.steps.push(Box::new(move |assembly| {

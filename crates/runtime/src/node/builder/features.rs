@@ -132,7 +132,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     #[must_use]
     pub fn remote<M: Command>(mut self) -> Self {
         let edge_layers = self.edge_layers.clone();
-        self.options.unused_layers.use_edge_layers();
+        self.options.first_wrapped.get_or_insert("Builder::remote");
         self.options
             .late_steps
             .push(Box::new(move |assembly| assembly.add_remote::<M, E>(edge_layers)));

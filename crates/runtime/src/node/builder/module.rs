@@ -84,9 +84,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         };
         let Module(Builder { options, steps, .. }) = add(Module(empty));
 
-        // The methods of `Module` set only these two options.
+        // The methods of `Module` set only these options.
         self.options.schedules.extend(options.schedules);
-        self.options.unused_layers.add_module(options.unused_layers);
+        self.options.first_wrapped = self.options.first_wrapped.or(options.first_wrapped);
+        self.options.has_layers |= options.has_layers;
 
         // The subscribers and views of the module are those that the assembly gains while the module's steps run.
         self.steps.push(Box::new(move |assembly| {
@@ -166,12 +167,12 @@ impl<E: Layer, H: Layer> Module<E, H> {
         Self(self.0.requires::<C>())
     }
 
-    /// As [`Builder::edge`], for the rest of this module.
+    /// As [`Builder::edge`], for this module.
     pub fn edge<L: Layer>(self, layer: L) -> Module<Stack<Arc<E>, L>, H> {
         Module(self.0.edge(layer))
     }
 
-    /// As [`Builder::layer`], for the rest of this module.
+    /// As [`Builder::layer`], for this module.
     pub fn layer<L: Layer>(self, layer: L) -> Module<E, Stack<Arc<H>, L>> {
         Module(self.0.layer(layer))
     }

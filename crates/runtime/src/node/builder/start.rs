@@ -12,7 +12,6 @@ use catga_host::{BoxFuture, Environment, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
-use super::unused_layers::UnusedLayers;
 use super::{Builder, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_hold_requested;
@@ -169,7 +168,7 @@ impl UntypedBuilder {
         assembly.wiring.table_backend = options.tables;
         assembly.person_cipher = options.person_cipher;
         assembly.person_ids_are_global = options.person_ids_are_global;
-        report_unused_layers(options.unused_layers, &mut assembly);
+        assembly.has_layers = options.has_layers;
 
         for step in steps.into_iter().chain(options.late_steps) {
             step(&mut assembly);
@@ -220,17 +219,4 @@ impl UntypedBuilder {
             tasks: Vec::new(),
         })
     }
-}
-
-/// Logs each layer that wraps nothing, and adds a health check that keeps reporting these layers.
-fn report_unused_layers(unused_layers: UnusedLayers, assembly: &mut Assembly) {
-    let findings = unused_layers.findings();
-    if findings.is_empty() {
-        return;
-    }
-
-    for finding in &findings {
-        tracing::error!("{finding}");
-    }
-    assembly.checks.add(Arc::new(move || Some(findings.clone())));
 }

@@ -78,6 +78,7 @@ impl Assembly {
                 modules: self.modules,
                 outlines: self.outlines,
                 settings: self.settings,
+                has_layers: self.has_layers,
             },
             subscriptions: self.subscriptions,
             leases,
