@@ -138,8 +138,7 @@ sections! {
         allow_plain_http: bool = switch().default("false"), "Whether the issuer's keys may come by `http` from another machine";
         proof_checked_by_gateway: bool = switch().default("false"), "Whether to accept tokens that are bound to a key (`cnf`), since a gateway checks their proofs";
         tenant_claim: String = text().never_blank(), "The claim with the tenant";
-        grant_claims: Vec<String> = list(), "Further claims with grants";
-        only_grant_claims: Vec<String> = list().never_blank(), "The only claims with grants, in place of `scope`, `scp` and `roles`";
+        only_grant_claims: Vec<String> = list().never_blank(), "The claims with grants";
         prefix: String = text(), "The prefix of the ids of these callers";
     }
     ApiKeySettings {

@@ -121,8 +121,8 @@ fn a_variable_may_have_an_array() {
         let config = library("Lib__Banned", text).load().expect(text);
         assert_eq!(config.section::<Library>("lib").expect(text).banned, items);
     }
-    let config = library("Http__Tokens__GrantClaims", "['a', 'b']").load().expect("valid");
-    let claims = config.framework().http.tokens.grant_claims.get().expect("valid");
+    let config = library("Http__Tokens__OnlyGrantClaims", "['a', 'b']").load().expect("valid");
+    let claims = config.framework().http.tokens.only_grant_claims.get().expect("valid");
     assert_eq!(claims.expect("set"), ["a", "b"]);
 }
 

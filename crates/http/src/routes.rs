@@ -159,8 +159,9 @@ impl Routes {
     /// Sets the function that determines the principal of a request from its headers. Layers find the principal
     /// in the [context](catga_core::Context), and each principal has its own idempotency keys.
     ///
-    /// Without this function, or if it returns `None`, a request has no principal. It never rejects a request; use
-    /// [`callers`](Self::callers) for that.
+    /// Without this function, or if it returns `None`, a request has no principal. Such a request is served; use
+    /// [`callers`](Self::callers) to reject it. As with callers, a form that a page of another origin sends with a
+    /// principal's cookie gets 403.
     ///
     /// So requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
     /// The messages of axum handlers have no principal, and rate limits apply per address.

@@ -18,7 +18,6 @@ use catga_telemetry::{FaultTexts, NodeTracer};
 
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
-pub(crate) use self::cross_site::may_be_forged;
 pub(crate) use self::error::AccessError;
 pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
 pub(crate) use self::middleware::{admit, guarded, within_slots};
@@ -57,8 +56,8 @@ pub(crate) struct Access {
     pub(crate) hides_reasons: bool,
     /// True if the node has an import or an export. No user may then have the id of an application.
     pub(crate) has_calls: bool,
-    /// The reader of principals, on such a node.
-    pub(crate) checked_principal: Option<PrincipalReader>,
+    /// The function of `Routes::principal`.
+    pub(crate) principal: Option<PrincipalReader>,
     /// Who may read OpenAPI and Swagger UI.
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.

@@ -90,6 +90,15 @@ enum CredentialOptions {
     Tokens(Box<Tokens>),
 }
 
+/// True if one of `callers` takes tokens, and has no claim for their grants.
+pub(crate) fn lacks_grant_claims(callers: &[Authentication]) -> bool {
+    callers.iter().any(|authentication| match &authentication.options {
+        #[cfg(feature = "tokens")]
+        Some(CredentialOptions::Tokens(tokens)) => !tokens.may_grant(),
+        Some(CredentialOptions::ApiKeys(_)) | None => false,
+    })
+}
+
 /// The result of a verifier for one request.
 enum Found {
     Caller(Principal),

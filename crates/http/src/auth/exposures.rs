@@ -7,9 +7,7 @@ use catga_runtime::{Finding, FindingCode};
 
 /// What was served, by the path of its route or the name of its command.
 pub(crate) enum Exposure {
-    Events(Arc<str>),
     Key(&'static str),
-    CrossSite(&'static str),
     ClientKey(Arc<str>),
     LostCookie,
 }
@@ -17,13 +15,6 @@ pub(crate) enum Exposure {
 impl Exposure {
     pub(crate) fn finding(&self) -> Finding {
         match self {
-            Self::Events(path) => {
-                let message = format!(
-                    "GET {path} has served a request without a principal: no layer of the node guards events; use \
-                     `events_where` in place of `events`, or `events_open` if they are public"
-                );
-                FindingCode::EventsUnguarded.finding(message).with("path", path)
-            }
             Self::Key(command) => {
                 let message = format!(
                     "a request without a principal has reached an earlier `{command}` by a key that can be guessed, \
@@ -31,14 +22,6 @@ impl Exposure {
                      `.principal(…)`, or use `Routes::callers`"
                 );
                 FindingCode::KeyGuessable.finding(message).with("command", command)
-            }
-            Self::CrossSite(command) => {
-                let message = format!(
-                    "a page of another origin has sent `{command}` with the cookie of a user, in a way that needs no \
-                     consent by CORS; `Routes::callers` refuses that, and your own pages should send `Content-Type: \
-                     application/json`"
-                );
-                FindingCode::CommandCrossSite.finding(message).with("command", command)
             }
             Self::ClientKey(path) => {
                 let message = format!(

@@ -80,6 +80,7 @@ impl Routes {
         settings.errors = self.errors.style.clone();
         let applied = node.configured_settings().map(|all| settings.streams.apply(&all.http));
         let mut faults = Vec::from_iter(applied.and_then(Result::err).map(|it| it.to_string()));
+        faults.extend(self.grant_claims_fault(settings.operator_grant.as_ref()));
         let has_layers = !self.layers.is_empty();
         let access =
             std::mem::take(&mut self.access).start(&node, &settings, has_layers, &mut faults);

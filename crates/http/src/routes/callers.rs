@@ -154,7 +154,23 @@ impl Routes {
 
     /// The errors in the settings of callers and rates.
     pub(crate) fn access_faults(mut self, http: &HttpSettings) -> Vec<String> {
-        self.access.apply(http)
+        let mut faults = self.access.apply(http);
+        faults.extend(self.grant_claims_fault(None));
+        faults
+    }
+
+    /// The error if a route or an operator needs a grant, and the program has not said where a token has its grants.
+    pub(super) fn grant_claims_fault(&self, operator_grant: Option<&String>) -> Option<String> {
+        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
+        let policies = of_messages.chain(self.events.iter().map(|events| &events.policy));
+        let grant = policies.flat_map(|policy| &policy.grants).chain(operator_grant).next()?;
+        callers::lacks_grant_claims(&self.access.callers).then(|| {
+            format!(
+                "a route needs the grant `{grant}`, and the tokens have no claim for grants; name it with \
+                 `.grants_only_in(\"roles\")`, or set `http.tokens.only_grant_claims = [\"roles\"]`. Name `scope` only \
+                 if the issuer checks who may ask for each scope"
+            )
+        })
     }
 
     /// Applies the callers and the rates in the configuration of `node`, if it has one.
@@ -257,7 +273,7 @@ impl AccessOptions {
             has_layers,
             hides_reasons: settings.hides_reasons,
             has_calls,
-            checked_principal: settings.principal.clone().filter(|_| has_calls),
+            principal: settings.principal.clone(),
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
             exposures: FindingStore::new(node.host().clone()),

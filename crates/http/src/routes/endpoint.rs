@@ -29,8 +29,7 @@ use catga_runtime::RouteKeys;
 use self::exchange::Exchange;
 pub(crate) use self::exchange::{Exchanges, Typed};
 pub(crate) use self::stream_check::{ReplyCheck, StreamCheck};
-use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard, may_be_forged};
-use crate::auth::exposures::Exposure;
+use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard};
 use crate::auth::principal::PrincipalReader;
 use crate::base::forwarded_prefix::add_forwarded_prefix;
 use crate::base::invalid::Invalid;
@@ -291,9 +290,6 @@ impl Endpoint {
         } else {
             exchange.call(node, headers).await
         };
-        if self.has_guests() && is_named && may_be_forged(parts, || false) {
-            self.guard.access.report(Exposure::CrossSite(self.name));
-        }
         *report = replied.report;
         let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
         if let Some(keys) = keys

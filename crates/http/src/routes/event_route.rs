@@ -20,7 +20,6 @@ pub(crate) use self::event_json::EventWriters;
 pub(crate) use self::key_shape::KeyShape;
 use crate::admin::{Parameters, parameters};
 use crate::auth::access::{AdmittedClient, Guard, Policy, RECHECK_INTERVAL};
-use crate::auth::exposures::Exposure;
 use crate::auth::principal::PrincipalReader;
 use crate::base::invalid::Invalid;
 use crate::observer::{Observer, RequestInfo, RouteMetrics};
@@ -48,8 +47,6 @@ pub(crate) struct EventRoute {
     check: Option<Box<dyn StreamCheck>>,
     is_for_any_tenant: bool,
     has_optional_caller: bool,
-    /// The path, if the program has not said who may read.
-    unguarded: Option<Arc<str>>,
 }
 
 /// A request that is admitted.
@@ -89,7 +86,6 @@ impl EventRoute {
             streams: assembly.streams(),
             writers,
             key,
-            unguarded: (check.is_none() && !policy.is_open).then(|| path.into()),
             check,
             is_for_any_tenant: policy.is_for_any_tenant,
             has_optional_caller: policy.has_optional_caller(),
@@ -130,9 +126,6 @@ impl EventRoute {
         admitted.write_to(&mut headers, &self.guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&request.headers));
-            if let (Some(path), None) = (&self.unguarded, headers.context().owner_of_key()) {
-                self.guard.access.report(Exposure::Events(Arc::clone(path)));
-            }
         }
         let mut invalid = std::mem::take(&mut headers.invalid);
         let stream = self.stream(&mut request).await.map_err(|error| invalid.push(error));

@@ -34,9 +34,9 @@ impl Routes {
     /// `text/event-stream`. The parameters of the path are the parts of the stream's key, in order. Any other path
     /// is an error at the start.
     ///
-    /// Every client may read every stream, so a server with [callers](Self::callers) needs
-    /// [`events_where`](Self::events_where) or [`events_open`](Self::events_open). So does one with a
-    /// [principal](Self::principal): a reader without one is the finding `events-unguarded`.
+    /// Every client may read every stream, and no layer of the node sees that. So this is an error on a server with
+    /// [callers](Self::callers) or a [principal](Self::principal), and on a node with layers. Use
+    /// [`events_where`](Self::events_where) or [`events_open`](Self::events_open) there.
     pub fn events<A: Aggregate>(mut self, path: &str) -> Self {
         self.events.push(EventsOperation::of::<A>(path));
         self
@@ -145,16 +145,11 @@ impl EventsOperation {
         }
         let Some((query, _)) = &self.check else {
             faults.extend(path_faults(path));
-            if access.knows_callers && !self.policy.is_open {
-                let why = format!(
+            if (access.knows_callers || node.has_layers()) && !self.policy.is_open {
+                faults.push(format!(
                     "GET {path}: every caller could read every stream; use `events_where` in place of `events`, or \
                      `events_open` if they are public"
-                );
-                if access.callers.is_some() {
-                    faults.push(why);
-                } else {
-                    tracing::warn!("{why}");
-                }
+                ));
             }
             return;
         };

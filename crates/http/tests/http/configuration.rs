@@ -27,7 +27,7 @@ async fn settings_add_tokens_keys_and_rates_to_a_program_without_them() {
     let (keys, jwks) = (keys.display(), jwks.display());
     let toml = format!(
         "[http]
-         tokens = {{ issuer = 'https://a', audience = 'store', keys_file = '{jwks}', grant_claims = ['rights'] }}
+         tokens = {{ issuer = 'https://a', audience = 'store', keys_file = '{jwks}', only_grant_claims = ['rights'] }}
          api_keys = {{ file = '{keys}', prefix = 'key:' }}
          rate = {{ per_minute = 1, burst = 2 }}
          failed_authentications.per_minute = 1"
@@ -73,7 +73,7 @@ async fn incomplete_or_ambiguous_settings_stop_the_server() {
             routes(),
             "CLAIM=VALUE",
         ),
-        ("tokens.grant_claims = []", routes(), "set both `http.tokens.issuer` and"),
+        ("tokens.only_grant_claims = ['roles']", routes(), "set both `http.tokens.issuer` and"),
         ("failed_authentications.per_minute = 1", routes(), "set `http.tokens` or `http.api_keys`"),
         ("tls_key = 'key.pem'", routes(), "set both `http.tls_cert` and"),
     ] {

@@ -1,7 +1,7 @@
 //! What a server with `Routes::principal` does with requests that one with callers refuses.
 
-use catga::Context;
 use catga::prelude::*;
+use catga::{Call, Context, Layer, Settled};
 use catga_http::{Routes, post};
 use utoipa::ToSchema;
 
@@ -53,7 +53,7 @@ async fn start() -> TestApp {
         .principal(|headers| Some(headers.get("x-user")?.to_str().ok()?.to_owned()))
         .route("/pay", post::<Pay>())
         .route("/ship", post::<Ship>())
-        .events::<Till>("/tills/{till}")
+        .merge(axum::Router::new().route("/own", axum::routing::post("done")))
         .events_open::<Till>("/public/{till}");
     TestApp::new(Catga::builder().service(|_| Shop).start().await.expect("it starts"), routes)
 }
@@ -105,24 +105,41 @@ async fn own_keys_and_stored_random_keys_run_once_and_are_no_finding() {
     assert_eq!((paid.events.len(), findings(&app)), (2, vec![]));
 }
 
-#[tokio::test]
-async fn a_guest_who_reads_events_is_a_finding_unless_they_are_open() {
-    let app = start().await;
-    assert_eq!(app.send("GET /public/1", &[], "").await.status, 200);
-    assert_eq!(app.send("GET /tills/1", &[ANN], "").await.status, 200);
-    assert!(findings(&app).is_empty());
-    assert_eq!(app.send("GET /tills/1", &[], "").await.status, 200);
-    assert_eq!(findings(&app), ["events-unguarded"]);
+struct UsersOnly;
+
+impl Layer for UsersOnly {
+    async fn around<C: Call>(&self, call: C) -> C::Outcome {
+        match call.context().principal {
+            Some(_) => call.proceed().await,
+            None => C::Outcome::fault(Fault::denied("log in first")),
+        }
+    }
 }
 
 #[tokio::test]
-async fn a_command_that_any_page_can_send_with_a_cookie_is_a_finding() {
+async fn events_must_say_who_may_read_them_if_there_are_principals_or_layers() {
+    let app = start().await;
+    assert_eq!(app.send("GET /public/1", &[], "").await.status, 200);
+    let events = || Routes::new("Shop").events::<Till>("/tills/{till}");
+    let layered = Catga::builder().module("shop", |m| m.layer(UsersOnly).service(|_| Shop));
+    for refused in [
+        events().principal(|_| None).into_router(app.node.clone()),
+        events().into_router(layered.start().await.expect("it starts")),
+    ] {
+        let error = refused.expect_err("a guest could read them").to_string();
+        assert!(error.contains("use `events_where` in place of `events`"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_command_that_any_page_can_send_with_a_cookie_is_refused() {
     let app = start().await;
     let headers = [ANN, ("cookie", "session=1"), ("sec-fetch-site", "cross-site")];
-    for (body, expected) in [("{}", &[][..]), ("", &["command-cross-site"])] {
-        assert_eq!(app.send("POST /pay", &headers, body).await.status, 204);
-        assert_eq!(findings(&app), expected);
-    }
+    assert_eq!(app.send("POST /pay", &headers, "").await.status, 403);
+    assert_eq!(app.send("POST /own", &headers, "").await.status, 403);
+    assert!(app.node.events().of::<Paid>().page(9).await.expect("read").events.is_empty());
+    assert_eq!(app.send("POST /pay", &headers, "{}").await.status, 204, "JSON needs a preflight");
+    assert_eq!(app.send("POST /pay", &headers[1..], "").await.status, 204, "a guest is nobody");
 }
 
 #[tokio::test]

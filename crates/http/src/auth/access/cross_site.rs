@@ -13,7 +13,7 @@ const FORM_TYPES: [&str; 3] =
     ["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"];
 
 /// True for a `POST` that any foreign page can make a browser send with the user's cookie or certificate.
-pub(crate) fn may_be_forged(request: &Parts, reads_certificates: impl Fn() -> bool) -> bool {
+fn may_be_forged(request: &Parts, reads_certificates: impl Fn() -> bool) -> bool {
     let headers = &request.headers;
     let is_foreign = |site: &[u8]| matches!(site, b"cross-site" | b"same-site");
     if request.method != Method::POST
@@ -32,8 +32,8 @@ pub(crate) fn may_be_forged(request: &Parts, reads_certificates: impl Fn() -> bo
 }
 
 /// Rejects a request that may be forged.
-pub(super) fn check(request: &Parts, callers: &Callers) -> Result<(), AccessError> {
-    if !may_be_forged(request, || callers.reads_certificates()) {
+pub(super) fn check(request: &Parts, callers: Option<&Callers>) -> Result<(), AccessError> {
+    if !may_be_forged(request, || callers.is_some_and(Callers::reads_certificates)) {
         return Ok(());
     }
     Err(AccessError::Denied(

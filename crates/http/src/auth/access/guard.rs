@@ -173,7 +173,7 @@ impl Guard {
         self.needs_no_credential()
             && self.limits.is_empty()
             && self.access.rates.total.is_none()
-            && self.access.checked_principal.is_none()
+            && self.access.principal.is_none()
     }
 
     fn needs_no_credential(&self) -> bool {
@@ -206,7 +206,7 @@ impl Guard {
             (Some(_), Err(AccessError::Unauthenticated(_))) => {
                 rates.count_failure(request, was_checked.load(Ordering::Relaxed))?;
             }
-            (Some(callers), Ok(AdmittedClient::Caller(..))) => cross_site::check(request, callers)?,
+            (_, Ok(AdmittedClient::Caller(..))) => cross_site::check(request, callers.as_ref())?,
             _ => {}
         }
         sender.map_err(|error| match error {
@@ -328,20 +328,23 @@ impl Guard {
             }
         }
         let Some(callers) = callers else {
-            let principal = self.access.checked_principal.as_ref();
-            self.check_is_user(principal.and_then(|it| it.read(&request.headers)).as_deref())?;
+            let reader = self.access.principal.as_ref();
+            if let Some(principal) = reader.and_then(|reader| reader.read(&request.headers)) {
+                self.check_is_user(&principal)?;
+                cross_site::check(request, None)?;
+            }
             return Ok(AdmittedClient::Anonymous);
         };
         let Some((caller, proof)) = callers.identify(request, throttle).await? else {
             return Ok(AdmittedClient::Anonymous);
         };
-        self.check_is_user(Some(&caller.id))?;
+        self.check_is_user(&caller.id)?;
         Ok(AdmittedClient::Caller(caller, proof))
     }
 
     /// Handlers and layers could not tell a user with such an id from an application, and the two would share keys.
-    fn check_is_user(&self, id: Option<&str>) -> Result<(), AccessError> {
-        match self.access.has_calls && id.is_some_and(|it| it.starts_with(APPLICATION_PREFIX)) {
+    fn check_is_user(&self, id: &str) -> Result<(), AccessError> {
+        match self.access.has_calls && id.starts_with(APPLICATION_PREFIX) {
             true => Err(AccessError::Denied(format!(
                 "the id of the caller begins with `{APPLICATION_PREFIX}`, which is reserved for calls between applications"
             ))),

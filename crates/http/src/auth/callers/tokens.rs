@@ -30,15 +30,16 @@ use super::{Authentication, AuthenticationError, CredentialOptions, Principal};
 
 /// Authenticates callers by the JSON Web Tokens (RFC 7519) of one issuer, sent as `Authorization: Bearer TOKEN`.
 ///
-/// The id of a caller is the claim `sub`, and its grants come from `scope`, `scp` and `roles`. The issuer's keys are
-/// reloaded every five minutes, and when none of them verifies a token.
+/// The id of a caller is the claim `sub`. It has grants only from the claims that [`grants_only_in`](Self::grants_only_in)
+/// names. The issuer's keys are reloaded every five minutes, and when none of them verifies a token.
 ///
 /// A token with an unknown key may get 503 until that reload. While the issuer is unreachable, known keys stay valid
 /// for an hour. Another provider needs its own `Tokens`.
 ///
 /// - A signature is `RS256` to `RS512` or `PS256` to `PS512` with at least 2048 bits, `ES256`, `ES384`, or `EdDSA` with
 ///   Ed25519.
-/// - An ID token is accepted if its audience matches. [`types`](Self::types) restricts the types of tokens.
+/// - A token that is labelled as an ID token, by the claim `typ` or `token_use`, is refused unless you
+///   [require](Self::require_claim) that label. [`types`](Self::types) restricts the types of tokens further.
 /// - A token that is bound to a key (`cnf`) is refused, unless [a gateway checks its
 ///   proof](Self::proof_checked_by_gateway).
 /// - An opaque or encrypted token gets 401. Some issuers give one to a client that asks for no audience.
@@ -160,19 +161,13 @@ impl Tokens {
         self
     }
 
-    /// Also takes grants from this claim: a list, a space-separated string, or the keys of an object. Dots select nested
-    /// fields.
+    /// Takes grants from this claim: a list, a space-separated string, or the keys of an object. Dots select nested
+    /// fields. Call it once for each claim.
     ///
-    /// Scopes remain grants too, and a client chooses its scopes. For roles, use [`grants_only_in`](Self::grants_only_in).
-    pub fn grants_in(mut self, claim: impl Into<String>) -> Self {
+    /// A client chooses its own scopes. So name `scope` only if the issuer checks who may ask for each scope.
+    pub fn grants_only_in(mut self, claim: impl Into<String>) -> Self {
         self.rules.grants.push(claim.into());
         self
-    }
-
-    /// As [`grants_in`](Self::grants_in), but `scope`, `scp` and `roles` give no grants unless they are named too.
-    pub fn grants_only_in(mut self, claim: impl Into<String>) -> Self {
-        self.rules.has_usual_grants = false;
-        self.grants_in(claim)
     }
 
     /// Lets `hook` change or refuse the caller of each token that has passed all checks. It gets all claims.
@@ -209,6 +204,11 @@ impl Tokens {
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = prefix.into();
         self
+    }
+
+    /// False if no caller of these tokens can have a grant.
+    pub(super) fn may_grant(&self) -> bool {
+        !self.rules.grants.is_empty() || self.hook.is_some()
     }
 }
 

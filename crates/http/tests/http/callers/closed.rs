@@ -80,7 +80,12 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
     let file = dir.path().join("keys.toml");
     let key = ApiKeys::add(&file, &Principal::new("7").with_tenant("acme")).expect("it is added");
     let routes = live_routes()
-        .callers(Tokens::of(&issuer.url, "store").tenant("org"))
+        .callers(
+            Tokens::of(&issuer.url, "store")
+                .tenant("org")
+                .grants_only_in("scope")
+                .grants_only_in("roles"),
+        )
         .callers(ApiKeys::in_file(file).expect("it is valid").prefix("key:"))
         .callers(Authentication::from(by_header).prefix("web:"))
         .failed_authentications(Rate::per_second(10_000))
@@ -180,7 +185,9 @@ async fn the_program_opens_the_api_page_alone_or_with_metrics_and_status() {
 async fn openapi_names_the_credentials_and_omits_the_fields_of_the_caller() {
     let issuer = Issuer::start(Some(vec![1]), None).await;
     let routes = routes()
-        .callers(Tokens::of(&issuer.url, "store").tenant("org").prefix("user:"))
+        .callers(
+            Tokens::of(&issuer.url, "store").tenant("org").grants_only_in("roles").prefix("user:"),
+        )
         .callers(by_header);
     let served = Served::start(routes).await;
     let document = served.get("/openapi.json", &[("x-user", "7")]).await.json();

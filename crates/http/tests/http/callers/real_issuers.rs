@@ -61,7 +61,7 @@ async fn keycloak() {
     let cases = [
         (JWT, json!({}), r#"f-1 {"ship", "staff"}"#),
         (Some("at+jwt"), json!({"realm_access": null}), r#"f-1 {"ship"}"#),
-        (JWT, json!({"typ": "ID", "aud": "orders"}), "the claim `typ`"),
+        (JWT, json!({"typ": "ID", "aud": "orders"}), "of the kind `ID`"),
         (JWT, json!({"typ": "Refresh"}), "of the kind `Refresh`"),
         (Some("logout+jwt"), logout.clone(), "the type `logout+jwt`"),
         (JWT, logout, "reports an event"),
@@ -120,7 +120,8 @@ async fn entra() {
     ];
     check(settings_of("Microsoft Entra, many tenants"), claims.clone(), &cases).await;
     let settings = "[http.tokens]\nissuer = 'https://login.microsoftonline.com/organizations/v2.0'
-                    audience = '99999999-9999-9999-9999-999999999999'\nid_claim = 'oid'";
+                    audience = '99999999-9999-9999-9999-999999999999'\nid_claim = 'oid'
+                    only_grant_claims = ['scp', 'roles']";
     check(settings, claims, &[(JWT, v2(BOLT), ann), (JWT, v2(CONSUMERS), "is from")]).await;
 }
 
@@ -162,14 +163,14 @@ async fn cognito() {
     let cases = [
         (None, json!({}), ann),
         (None, json!({"client_id": "mobile-client-id"}), ann),
-        (None, id.clone(), ann),
+        (None, id.clone(), "of the kind `id`"),
         (None, json!({"client_id": "other"}), "is for `other`"),
         (None, json!({"aud": "https://news.example"}), "is for `https://news.example`"),
     ];
     let settings = settings_of("Amazon Cognito");
     check(settings, claims.clone(), &cases).await;
-    let cases = [(None, json!({}), ann), (None, id, "the claim `token_use`")];
-    check(&format!("{settings}required_claims = ['token_use=access']"), claims, &cases).await;
+    let cases = [(None, json!({}), "the claim `token_use`"), (None, id, ann)];
+    check(&format!("{settings}required_claims = ['token_use=id']"), claims, &cases).await;
 }
 
 #[tokio::test]
@@ -191,7 +192,7 @@ async fn google() {
 async fn services_without_a_subject_and_roles_in_objects() {
     let settings =
         "[http.tokens]\nissuer = 'a'\naudience = 'CN=b,O=c'\nid_claim = ['sub', 'client_id']
-                    grant_claims = ['urn:roles', 'access.shop.example.roles']";
+                    only_grant_claims = ['scope', 'urn:roles', 'access.shop.example.roles']";
     let claims = json!({"iss": "a", "aud": "CN=b,O=c", "client_id": "billing"});
     let objects = json!({"urn:roles": {"admin": {"17": "shop"}, "off": false}, "roles": {"acme": ["viewer"]}});
     let cases = [

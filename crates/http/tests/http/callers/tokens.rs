@@ -34,7 +34,8 @@ async fn status(served: &Served, token: &str) -> u16 {
 #[tokio::test]
 async fn a_token_gives_its_caller_until_it_expires() {
     let issuer = Issuer::start(Some(vec![1]), None).await;
-    let tokens = Tokens::of(format!("{}/", issuer.url), "store").tenant("org");
+    let tokens =
+        Tokens::of(format!("{}/", issuer.url), "store").tenant("org").grants_only_in("scope");
     let served = Served::start(routes(tokens)).await;
     let claims = json!({"org": "acme", "scope": "a b", "exp": served.host.wall_ms() / 1000 + 100});
     let token = bearer(&issuer.url, 1, &claims);
@@ -52,7 +53,8 @@ async fn a_token_gives_its_caller_until_it_expires() {
 #[tokio::test]
 async fn the_challenge_says_what_is_wrong_with_a_token() {
     let issuer = Issuer::start(Some(vec![1]), None).await;
-    let routes = Routes::new("Store").callers(Tokens::of(&issuer.url, "store"));
+    let routes =
+        Routes::new("Store").callers(Tokens::of(&issuer.url, "store").grants_only_in("scope"));
     let served = Served::start(routes.route("/both", get::<WhoAmI>().needs("a").needs("b"))).await;
     let challenge = async |headers: &[(&str, &str)]| {
         let got = served.get("/both", headers).await;
@@ -67,6 +69,29 @@ async fn the_challenge_says_what_is_wrong_with_a_token() {
         let got = challenge(&[("authorization", &token)]).await;
         assert!(got.starts_with(r#"401 Bearer error="invalid_token", "#), "{got}");
         assert!(got.len() < 400 && got.matches('"').count() == 4, "{got}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_claims_that_the_program_names_give_grants() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let tokens = || Tokens::of(&issuer.url, "store");
+    let token =
+        bearer(&issuer.url, 1, &json!({"scope": "admin", "scp": "admin", "roles": ["clerk"]}));
+    for (tokens, caller) in
+        [(tokens(), "7 {}"), (tokens().grants_only_in("roles"), r#"7 {"clerk"}"#)]
+    {
+        let served = Served::start(routes(tokens)).await;
+        assert_eq!(served.get("/me", &[("authorization", &token)]).await.json(), caller);
+    }
+
+    let needy =
+        || routes(tokens()).route("/admin", get::<WhoAmI>().needs("admin").operation("Admin"));
+    let node = crate::store::builder().start().await.expect("it starts");
+    let at_start = needy().into_router(node).expect_err("no claim is named").to_string();
+    let before_start = needy().check_settings(&std::iter::empty::<(&str, &str)>().collect());
+    for error in [at_start, before_start.expect_err("no claim is named").to_string()] {
+        assert!(error.contains(r#"name it with `.grants_only_in("roles")`"#), "{error}");
     }
 }
 

@@ -205,8 +205,6 @@ findings! {
         CallRepeated = "call-repeated" (handler), Day, "A handler has repeated a call";
         /// A check of `node.register_check` has a bug.
         CheckPanicked = "check-panicked" (), Cause, "A health check has panicked on {node}";
-        /// A page of [another origin](../reference/authentication.md#a-principal-without-callers) has sent a command.
-        CommandCrossSite = "command-cross-site" (command), Day, "A page of another origin has sent a command";
         /// A command was sent with the [name of another type](../reference/event-versions.md#names-that-are-shared),
         /// whose handler runs it.
         CommandNameShared = "command-name-shared" (command), Day, "Two commands share a name";
@@ -228,8 +226,6 @@ findings! {
         /// A reader misses [events that have moved](../reference/event-versions.md#events-that-move). For a load, it
         /// lasts until a restart.
         EventsMoved = "events-moved" (event, category), Day, "A reader misses events that have moved";
-        /// Events were served [without a principal](../reference/authentication.md#a-principal-without-callers).
-        EventsUnguarded = "events-unguarded" (path), Day, "Events were served without a principal";
         /// A reader or an append condition misses [events that lack a
         /// tag](../reference/event-versions.md#events-that-move).
         EventsUntagged = "events-untagged" (event, tag), Day, "Recorded events lack a tag";
@@ -258,8 +254,6 @@ findings! {
         /// An [axum route](../guide/http.md#axum-and-tower) shares the key of its client with all callers, or two
         /// tenants use one [key](../reference/authentication.md#owners-of-keys).
         KeyShared = "key-shared" (command, path), Day, "Callers share an idempotency key";
-        /// A [layer](../reference/service-rules.md#layers) was added after all services, and never runs.
-        LayerUnused = "layer-unused" (layer), Process, "A layer never runs";
         /// Ids of two types have one number, or two tenants use one id, and so they are [one
         /// person](../reference/personal-data-rules.md#ids-of-people).
         PersonIdShared = "person-id-shared" (between), Day, "Two people share an id";

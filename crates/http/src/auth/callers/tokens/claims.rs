@@ -10,9 +10,6 @@ use crate::Principal;
 /// By how much the clocks of the issuer and of this node may differ.
 const LEEWAY_MS: u64 = 60_000;
 
-/// The claims with grants, unless the program names the only ones.
-const USUAL_GRANTS: [&str; 3] = ["scope", "scp", "roles"];
-
 /// Each text is a list, as [`items`] reads it.
 #[derive(Clone, Debug)]
 pub(super) struct ClaimRules {
@@ -23,7 +20,7 @@ pub(super) struct ClaimRules {
     /// A token must have each of these claims, with one of the values that are given for it.
     pub(super) required: Vec<(String, String)>,
     pub(super) tenant: Option<String>,
-    pub(super) has_usual_grants: bool,
+    /// The claims with grants.
     pub(super) grants: Vec<String>,
 }
 
@@ -36,7 +33,6 @@ impl ClaimRules {
             id_claims: "sub".to_owned(),
             required: Vec::new(),
             tenant: None,
-            has_usual_grants: true,
             grants: Vec::new(),
         }
     }
@@ -101,13 +97,10 @@ impl ClaimRules {
             caller = caller
                 .with_tenant(find(claims, claim).and_then(name).ok_or_else(|| missing(claim))?);
         }
-        let usual = USUAL_GRANTS.into_iter().filter(|_| self.has_usual_grants);
-        // Only a claim that the program has named may be an object: the keys of another could be tenants.
-        let usual = usual.filter_map(|claim| Some(grants(claim, claims.get(claim)?)));
         let named = self.grants.iter().filter_map(|claim| {
             find(claims, claim).map(|value| [grants(claim, value), keys(value)].concat())
         });
-        let caller = caller.with_grants(usual.chain(named).flatten());
+        let caller = caller.with_grants(named.flatten());
         caller.check().map(|()| caller)
     }
 }

@@ -21,10 +21,7 @@ impl Tokens {
             return Err("set both `http.tokens.issuer` and `http.tokens.audience`".into());
         }
         settings.tenant_claim.assign(&mut rules.tenant)?;
-        if let Some(only) = settings.only_grant_claims.get()? {
-            (rules.has_usual_grants, rules.grants) = (false, only);
-        }
-        rules.grants.extend(settings.grant_claims.get()?.unwrap_or_default());
+        settings.only_grant_claims.assign(&mut rules.grants)?;
         let required = required_claims(&settings.required_claims.get()?.unwrap_or_default())?;
         // Those of the program stay for other claims.
         rules.required.retain(|(claim, _)| !required.iter().any(|(other, _)| other == claim));

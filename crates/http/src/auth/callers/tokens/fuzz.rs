@@ -17,7 +17,7 @@ fn a_changed_token_is_never_accepted() {
         if let Ok(jwt) = Jwt::parse(&changed) {
             let rules = ClaimRules::new("https://login.example/{tenantid}", "shop");
             _ = (rules.issuers.check(&jwt.claims), rules.check_audience(&jwt.claims));
-            _ = (super::kind::check(&jwt, None), rules.caller(&jwt.claims, 0));
+            _ = (super::kind::check(&jwt, None, &[]), rules.caller(&jwt.claims, 0));
             assert_eq!(key_set().verify(&jwt).is_ok(), changed == **token, "{changed}");
         }
     });

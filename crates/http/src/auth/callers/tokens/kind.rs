@@ -5,14 +5,18 @@ use serde_json::Value;
 use super::claims::items;
 use super::jwt::Jwt;
 
-/// The values of Keycloak's claim `typ`, and of Cognito's `token_use`, for tokens that only the issuer may accept.
-const OTHER_USES: [&str; 3] = ["refresh", "offline", "logout"];
+/// The values of Keycloak's claim `typ`, and of Cognito's `token_use`, for tokens that are meant for the issuer or a client.
+const OTHER_USES: [&str; 4] = ["id", "refresh", "offline", "logout"];
 
-/// `types` are the only ones to accept, separated by commas.
+/// `types` are the only ones to accept, separated by commas. `required` are the values of claims that the program asks for.
 ///
 /// # Errors
 /// What kind of token it is.
-pub(super) fn check(jwt: &Jwt<'_>, types: Option<&str>) -> Result<(), String> {
+pub(super) fn check(
+    jwt: &Jwt<'_>,
+    types: Option<&str>,
+    required: &[(String, String)],
+) -> Result<(), String> {
     let given = media_type(jwt.media_type.as_deref().unwrap_or("JWT"));
     let is_accepted = match types {
         Some(types) => items(types).any(|own| media_type(own) == given),
@@ -27,11 +31,15 @@ pub(super) fn check(jwt: &Jwt<'_>, types: Option<&str>) -> Result<(), String> {
     if jwt.claims.get("events").is_some_and(Value::is_object) {
         return Err("the token reports an event, such as a logout: send an access token".to_owned());
     }
-    let mut uses = ["typ", "token_use"].into_iter().filter_map(|it| jwt.claims.get(it)?.as_str());
-    match uses.find(|it| OTHER_USES.iter().any(|other| other.eq_ignore_ascii_case(it))) {
-        Some(other) => Err(format!("the token is of the kind `{other}`: send an access token")),
-        None => Ok(()),
+    for claim in ["typ", "token_use"] {
+        let Some(label) = jwt.claims.get(claim).and_then(Value::as_str) else { continue };
+        let is_other_use = OTHER_USES.iter().any(|other| other.eq_ignore_ascii_case(label));
+        let is_required = required.iter().any(|(name, value)| name == claim && value == label);
+        if is_other_use && !is_required {
+            return Err(format!("the token is of the kind `{label}`: send an access token"));
+        }
     }
+    Ok(())
 }
 
 /// Refuses a token that its issuer has meant to be useless without the proof of a key (RFC 7800).

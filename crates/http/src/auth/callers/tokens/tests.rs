@@ -42,7 +42,7 @@ fn each_algorithm_is_verified_and_forged_tokens_are_not() {
 fn claims_are_checked_with_a_minute_of_leeway() {
     let mut rules = ClaimRules::new("https://login.example", "shop");
     rules.tenant = Some("org.id".to_owned());
-    rules.grants.push("https://shop.example/grants".to_owned());
+    rules.grants = ["scope", "roles", "https://shop.example/grants"].map(String::from).into();
     let check = |changes: Value| {
         let mut claims = json!({"exp": 1000, "aud": "shop", "sub": "7", "org": {"id": 12}});
         let claims = claims.as_object_mut().expect("an object");

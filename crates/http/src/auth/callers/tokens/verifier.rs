@@ -29,13 +29,6 @@ impl TokenVerifier {
         if options.types.as_deref().is_some_and(|types| items(types).next().is_none()) {
             return Err("`Tokens::types` needs a type, such as `at+jwt`".to_owned());
         }
-        if rules.has_usual_grants && !rules.grants.is_empty() {
-            tracing::warn!(
-                "a scope that a client asks for counts like a grant in `{}`: name all claims with grants by \
-                 `Tokens::grants_only_in` or `http.tokens.only_grant_claims`",
-                rules.grants.join("`, `")
-            );
-        }
         let source = KeySource::new(host, &options)
             .map_err(|why| format!("cannot use the keys of {issuer}: {why}"))?;
         Ok(Self { host: Arc::clone(host), keys: KeyStore::start(host, issuer, source), options })
@@ -68,7 +61,7 @@ impl TokenVerifier {
         if let Err(why) = rules.check_audience(&jwt.claims) {
             return Ok(Found::OtherAudience(why));
         }
-        let caller = kind::check(&jwt, types.as_deref())
+        let caller = kind::check(&jwt, types.as_deref(), &rules.required)
             .and_then(|()| if *is_proof_checked { Ok(()) } else { kind::check_unbound(&jwt) })
             .and_then(|()| rules.caller(&jwt.claims, self.host.wall_ms()));
         let mut caller = match caller {
