@@ -344,12 +344,7 @@ export interface components {
             next?: string | null;
             /** @description The position of the effect with this message id, or the id itself if it is a position. */
             position: string | null;
-            sagaItems: components["schemas"]["CatgaSagaItem"][];
-            /**
-             * @description The sagas with this key, caller or value. The first page begins with those that have this key, or else with open
-             *     ones. Later pages may repeat them.
-             */
-            sagas: components["schemas"]["CatgaNamedSaga"][];
+            sagas: components["schemas"]["CatgaSagaItem"][];
             /** @description The sends that have not run, with this id in their names or values. */
             sends: string[];
             /** @description The only shard that was searched, if the program has shards. */
@@ -392,8 +387,8 @@ export interface components {
         };
         /** @description The open jobs of a cluster, as they were last counted. */
         CatgaJobs: {
-            /** @description The commands with sends that are due, the oldest first. A node with an older build reports none. */
-            backlogs?: components["schemas"]["CatgaSendBacklog"][];
+            /** @description The commands with sends that are due, the oldest first. */
+            backlogs: components["schemas"]["CatgaSendBacklog"][];
             /**
              * Format: int64
              * @description The sends that are dead letters.
@@ -454,6 +449,8 @@ export interface components {
             kind: string;
             /** @description The name of the event or the command that has failed. */
             message: string;
+            /** @description True until a retry has used all its attempts. The attempts of an outage do not count. */
+            retrying: boolean;
             /** @description True if an attempt may be running. */
             running: boolean;
             /** @description The name of its subscriber, bridge, table or command. */
@@ -1392,7 +1389,7 @@ export interface components {
             /** @description Their position in the journal. */
             position: string;
         };
-        /** @description A recorded event. Its payload is decoded without its type: ids and bytes are hexadecimal. */
+        /** @description A recorded event. Its payload is decoded without its type: bytes are hexadecimal, unless they are a UUID. */
         HistoryEvent: {
             /** @description The time of the command, by the clock of the node that received it. */
             at: string;
