@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode};
-use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION;
-use catga_host::{Backoff, timeout};
+use catga_host::Backoff;
 
 use super::background::behind;
 use super::disk::ReplicaDisk;
@@ -16,7 +15,7 @@ use crate::storage::archive::{RewrittenSegment, SealedSegment};
 use crate::storage::checkpoint::{DurableState, storage_fault};
 use crate::storage::segment::AtPath;
 
-/// The time between two looks at the engine version, or at a transfer that keeps files from being replaced.
+/// The time between two looks at a transfer that keeps files from being replaced.
 const WAIT: Duration = Duration::from_secs(10);
 
 /// The pauses after failures, such as on a full disk.
@@ -30,10 +29,6 @@ const PAUSE_FACTOR: u32 = 2;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    // Until the raise, the release that has written the journal must be able to open it.
-    while shared.engine_version() < OLDEST_WRITTEN_ENGINE_VERSION {
-        _ = timeout(&*disk.host, WAIT, disk.segments_changed.notified()).await;
-    }
     let (mut done, mut copies, mut failures) = (0, 0, 0_u32);
     while shared.check_running().is_ok() {
         let status = disk.status();
