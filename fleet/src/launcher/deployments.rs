@@ -81,7 +81,7 @@ fn each_pod_finds_itself_among_the_members() {
 }
 
 #[test]
-fn the_pods_fit_the_standard_restricted_and_have_requests_and_proxies() {
+fn the_pods_fit_the_standard_restricted_and_have_requests_and_trust_no_proxy() {
     let settings = MANIFEST.split_whitespace().collect::<Vec<_>>().join(" ");
     for needed in [
         "runAsNonRoot: true",
@@ -89,10 +89,10 @@ fn the_pods_fit_the_standard_restricted_and_have_requests_and_proxies() {
         "allowPrivilegeEscalation: false",
         "capabilities: drop: [ALL]",
         "requests: cpu:",
-        "name: TRUSTED_PROXIES value:",
     ] {
         assert!(settings.contains(needed), "{needed}");
     }
+    assert!(!settings.contains("name: TRUSTED_PROXIES"));
     for forbidden in [" host", "privileged:", "add:", "sysctls:", "procMount:", "Unconfined"] {
         assert!(!settings.contains(forbidden), "{forbidden}");
     }

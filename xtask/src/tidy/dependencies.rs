@@ -100,7 +100,7 @@ mod tests {
     fn forbidden_dependencies_are_reported() {
         for (name, import) in [
             ("catga-vocabulary", "tokio"),
-            ("catga-vocabulary", "serde_json"),
+            ("catga-vocabulary", "rmp-serde"),
             ("catga-vocabulary", "catga-host"),
             ("catga-engine", "rand"),
             ("catga-engine", "catga-host"),

@@ -229,7 +229,7 @@ async fn routes_for_operators_require_the_token_and_valid_parameters() {
         ("POST /cluster/imports/a/hand-over?into=elsewhere", "400"),
         ("GET /cluster/importers", "200"),
         ("DELETE /cluster/importers/a", "404"),
-        ("GET /cluster/sends?deadLetters", "200"),
+        ("GET /cluster/sends", "200"),
         ("GET /cluster/sends/s", "404"),
         ("POST /cluster/sends/s/retry", "404"),
         ("DELETE /cluster/sends/s", "404"),

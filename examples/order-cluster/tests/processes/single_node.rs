@@ -180,7 +180,7 @@ fn a_blocked_log_does_not_affect_requests() {
 fn errors_name_ports_in_use_and_invalid_options() {
     let program = Program::start();
     let port = program.port.to_string();
-    let (code, output) = run_to_end(&[], &[("PORT", &port)]);
+    let (code, output) = run_to_end(&["--nodes", "1"], &[("PORT", &port)]);
     assert_eq!(code, 1, "{output}");
     assert!(output.contains(&format!(":{port}: ")) && output.contains("PORT"), "{output}");
     let (code, output) = run_to_end(&[], &[("PORT", "99999")]);

@@ -107,6 +107,8 @@ fn bytes(out: &mut Vec<u8>, tag: u64, value: &[u8]) {
     out.extend_from_slice(value);
 }
 
+const PROTOCOL_VERSION: u64 = 3;
+
 /// Encodes a request to run a command, in the format of the runtime's `forward/wire.rs`.
 fn request(
     name: &str,
@@ -121,7 +123,11 @@ fn request(
     bytes(&mut command, 2, payload);
     bytes(&mut command, 3, &id);
     number(&mut command, 4, 1_800_000_000_000);
-    number(&mut request, 1, 1);
+    // The version of the command. Then the key for new ids and the hashes, all zero.
+    number(&mut command, 24, 1);
+    bytes(&mut command, 28, &[]);
+    bytes(&mut command, 32, &[]);
+    number(&mut request, 1, PROTOCOL_VERSION);
     number(&mut request, 2, remaining_us);
     bytes(&mut request, 3, &command);
     request
@@ -172,7 +178,7 @@ fn every_peer_request_is_answered() {
             let mut batch = Vec::new();
             (0..choices.below(4)).for_each(|_| bytes(&mut batch, 1, &sent));
             sent.clear();
-            number(&mut sent, 1, 1);
+            number(&mut sent, 1, PROTOCOL_VERSION);
             number(&mut sent, 2, remaining_us);
             bytes(&mut sent, 5, &batch);
         }

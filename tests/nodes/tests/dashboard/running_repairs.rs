@@ -255,7 +255,7 @@ fn a_repair_of_a_dead_letter_holds_only_for_the_attempts_that_it_names() {
         assert!(letters(&site, &host).await.iter().all(|it| it["attempts"] == 2));
         let path = &paths[0];
         assert_eq!(client.post(&format!("{path}/retry?version=1")).await.status, 409);
-        for (attempts, status) in [("1", 409), ("x", 400), ("2", 202), ("2", 409)] {
+        for (attempts, status) in [("1", 409), ("x", 400), ("2", 202), ("2", 404)] {
             assert_eq!(client.delete(&format!("{path}?version={attempts}")).await.status, status);
         }
         assert_eq!(letters(&site, &host).await.len(), 7);

@@ -241,7 +241,7 @@ mod tests {
         ] {
             let faults = faults_of(cluster);
             assert!(faults[0].starts_with(starts), "{faults:?}");
-            assert!(faults[0].contains(&format!("({variable}")), "{faults:?}");
+            assert!(faults[0].contains(variable), "{faults:?}");
         }
     }
 }

@@ -115,12 +115,15 @@ impl Nodes {
         let attempt = AttemptId { message, term: 1, sequence: 1 };
         let mut effect = Effect::new(message, attempt);
         effect.answer = RecordedAnswer::Reply(Bytes::from(format!("reply {sequence}")));
+        // Random, so that the compressed history is still the largest part of a transfer.
+        let mut random = fastrand::Rng::with_seed(sequence);
+        let text: String = (0..200).map(|_| random.alphanumeric()).collect();
         effect.events.push(NewEvent {
             stream: StreamName::from_stored(format!("thing-{}", sequence % 9)),
             name: "thing.made".into(),
             schema: 1,
             tags: Vec::new(),
-            payload: Bytes::from(format!("event {sequence} {}", "x".repeat(60))),
+            payload: Bytes::from(format!("event {sequence} {text}")),
         });
         effect
     }

@@ -94,8 +94,10 @@ fn verification_reports_corrupt_missing_and_superfluous_files() {
         };
         assert!(pieces[..3].iter().any(is_first), "{told}");
         assert!(matches!(rejected, BackupError::Damaged { faults, .. } if faults.len() == 3));
-        // Unknown files are left alone. Everything else is repaired.
-        fixture.back_up().await;
+        // Unknown files are left alone. Everything else is repaired, since each backup verifies one shared piece.
+        for _ in 0..=pieces.len() {
+            fixture.back_up().await;
+        }
         assert_eq!(fixture.faults(), []);
         assert!(fixture.paths().contains(&"/backups/notes.txt".into()));
     });

@@ -43,8 +43,8 @@ fn errors_of_unknown_members_name_the_variables_to_set() {
     let dir = tempfile::tempdir().expect("a directory");
     for (variables, parts) in [
         (&[("NODE_ID", "node4")][..], &["NODE_ID", "`node4`", "node3", "--nodes 1"][..]),
-        (&[("PORT", "http")], &["PORT", "`http`", "a port number"]),
-        (&[("PORT", "99999")], &["PORT", "`99999`", "a port number"]),
+        (&[("PORT", "http")], &["PORT", "`http`", "from 0 to 65535"]),
+        (&[("PORT", "99999")], &["PORT", "`99999`", "from 0 to 65535"]),
         (&[("PORT", "5004")], &["PORT", "5004", "5001, 5002 and 5003", "--port"]),
         (&[("NODE_ID", "node1"), ("PORT", "5002")], &["NODE_ID", "`node1`", "PORT", "node2"]),
         (&[("CLUSTER_MEMBERS", "http://here")], &["CLUSTER_MEMBERS", "`http://here`", "a port"]),

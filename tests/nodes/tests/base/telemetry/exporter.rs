@@ -40,12 +40,14 @@ async fn spans_go_by_https_only_to_a_trusted_collector() {
         });
     let collector = Collector::start_with(Some(tls.expect("valid").into()), Vec::new());
     let file = tempfile::NamedTempFile::new().expect("a file");
-    for (trusted, requests) in [(other, 0), (own, 1)] {
+    // The untrusted collector is retried until the timeout of the batch.
+    for (trusted, batch_timeout_ms, requests) in [(other, "200", 0), (own, "60000", 1)] {
         std::fs::write(&file, trusted.cert.pem()).expect("written");
         let (node, telemetry, _) = start(&[
             (ENDPOINT, &collector.endpoint),
             ("OTEL_EXPORTER_OTLP_CERTIFICATE", file.path().to_str().expect("Unicode")),
             ("OTEL_SERVICE_NAME", "shop"),
+            ("OTEL_BSP_EXPORT_TIMEOUT", batch_timeout_ms),
         ])
         .await;
         send(&node).await;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use catga::admin::Pausable;
 use catga::status::Finding;
 use catga_testkit::run;
 use catga_tests::TestCluster;
@@ -43,7 +44,11 @@ fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
         for product in ["tea", "unpaid", "broken"] {
             traced.order(traced.leader(), (product, 1), "").await;
         }
-        // The leader counts the open sagas from time to time.
+        // A backlog of jobs.
+        let pauses = traced.nodes[traced.leader()].pauses();
+        pauses.pause(Pausable::Sends, "order.fulfil", "ann", "").await.expect("paused");
+        traced.order(traced.leader(), ("tea", 1), "").await;
+        // The leader counts the open sagas and jobs from time to time.
         tokio::time::sleep(Duration::from_secs(20)).await;
         traced.nodes[traced.leader()]
             .register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
