@@ -29,6 +29,11 @@ impl FramedStream {
         Self { reader: FrameReader::new(reader, read), writer, certificate: None }
     }
 
+    /// Returns the stream. Input that was read and not yet taken as a frame is dropped.
+    pub(crate) fn into_connection(self) -> Connection {
+        self.reader.into_source().unsplit(self.writer)
+    }
+
     #[cfg(test)]
     pub(crate) fn over(stream: impl catga_host::Duplex) -> Self {
         Self::new(Connection::new(stream), BytesMut::new())

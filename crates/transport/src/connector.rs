@@ -11,7 +11,7 @@ use crate::connect_error::ConnectError;
 use crate::connection::{FramedStream, run};
 use crate::context::TransportContext;
 use crate::disconnect_reason::DisconnectReason;
-use crate::handshake::{HandshakeError, handshake};
+use crate::handshake::{HandshakeError, authenticate};
 use crate::hello::PeerIdentity;
 use crate::keepalive::Keepalive;
 use crate::outbound_link::OutboundLink;
@@ -168,9 +168,8 @@ pub(crate) async fn establish(
         let (encrypted, names) = tls.dial(stream, &read).await?;
         (stream, certificate) = (encrypted, Some(names));
     }
-    let mut framed = FramedStream { certificate, ..FramedStream::new(stream, read) };
-    let identity = handshake(context, &mut framed, ConnectionSide::Dialler).await?;
-    Ok((identity, framed))
+    let framed = FramedStream { certificate, ..FramedStream::new(stream, read) };
+    authenticate(context, framed, ConnectionSide::Dialler).await
 }
 
 /// Delays attempts to connect exponentially.

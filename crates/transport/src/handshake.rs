@@ -10,7 +10,9 @@
 //! includes the id of its data directory, which an unauthenticated client thus does not learn.
 //!
 //! Mutual [TLS](crate::tls), if configured, encrypts the stream between the upgrade and the handshake. A
-//! hello is then accepted only if the certificate names the same node.
+//! hello is then accepted only if the certificate names the same node. Without certificates, nodes with a configured
+//! secret [encrypt](crate::encryption) the stream after the handshake. The local secret serves only one machine, so its
+//! connections stay plain.
 
 use bytes::Bytes;
 use catga_host::timeout;
@@ -51,7 +53,20 @@ pub(crate) enum HandshakeError {
     Failed(String),
 }
 
-/// Authenticates the peer. This node has `role`. The caller sets the timeout.
+/// Authenticates the peer, and returns the stream for the messages. This node has `role`. The caller sets the timeout.
+pub(crate) async fn authenticate(
+    context: &TransportContext,
+    mut framed: FramedStream,
+    role: ConnectionSide,
+) -> Result<(PeerIdentity, FramedStream), HandshakeError> {
+    let mut identity = handshake(context, &mut framed, role).await?;
+    if let Some(key) = identity.link_key.take() {
+        framed = key.encrypt(framed, role).await?;
+    }
+    Ok((identity, framed))
+}
+
+/// Exchanges the hellos and the proofs.
 pub(crate) async fn handshake(
     context: &TransportContext,
     framed: &mut FramedStream,
@@ -186,7 +201,15 @@ async fn exchange(
             peer
         }
     };
-    Ok(peer_hello.accepted(peer, protocol))
+    let mut link_key = None;
+    if proof == RequiredProof::Secret && options.tls.is_none() {
+        let both_hellos = match role {
+            ConnectionSide::Dialler => transcript(&ours, &theirs),
+            ConnectionSide::Acceptor => transcript(&theirs, &ours),
+        };
+        link_key = secret.map(|secret| secret.link_key(&both_hellos));
+    }
+    Ok(peer_hello.accepted(peer, protocol, link_key))
 }
 
 /// Verifies the proof that the sender of `hello` has given for `transcript`. `role` is this node's

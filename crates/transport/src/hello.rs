@@ -5,6 +5,7 @@ use catga_core::NodeName;
 use prost::Message;
 
 use crate::context::TransportContext;
+use crate::encryption::LinkKey;
 use crate::rejection_marks::{SECRET_ADVICE, namesake};
 use crate::required_proof::{RequiredProof, secret_missing};
 use crate::{Address, Peer, Protocol, StoreId, TransportOptions};
@@ -55,6 +56,8 @@ pub(crate) struct PeerIdentity {
     pub(crate) protocol: Protocol,
     /// The keepalive timeout of the peer.
     pub(crate) keepalive_timeout: Duration,
+    /// Some if both ends must now start to encrypt.
+    pub(crate) link_key: Option<LinkKey>,
 }
 
 impl Hello {
@@ -141,9 +144,20 @@ impl Hello {
     }
 
     /// The result of a handshake that has accepted the sender as `peer`.
-    pub(crate) fn accepted(&self, peer: Peer, protocol: Protocol) -> PeerIdentity {
+    pub(crate) fn accepted(
+        &self,
+        peer: Peer,
+        protocol: Protocol,
+        link_key: Option<LinkKey>,
+    ) -> PeerIdentity {
         let keepalive_timeout = Duration::from_millis(self.keepalive_timeout_ms.into());
-        PeerIdentity { peer, address: self.address.as_str().into(), protocol, keepalive_timeout }
+        PeerIdentity {
+            peer,
+            address: self.address.as_str().into(),
+            protocol,
+            keepalive_timeout,
+            link_key,
+        }
     }
 
     /// The identity of the sender, if it can be a peer of a node with `options`.

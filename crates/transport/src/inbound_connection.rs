@@ -14,7 +14,7 @@ use crate::connector::HANDSHAKE_TIMEOUT;
 use crate::context::TransportContext;
 use crate::disconnect_reason::DisconnectReason;
 use crate::frame::FrameType;
-use crate::handshake::{HandshakeError, handshake, reject, send_shutdown};
+use crate::handshake::{HandshakeError, authenticate, reject, send_shutdown};
 use crate::hello::PeerIdentity;
 use crate::keepalive::Keepalive;
 use crate::lane::{LANES, Lane};
@@ -140,8 +140,7 @@ pub(crate) async fn establish(
         send_shutdown(context, &mut framed).await;
         return Err(HandshakeError::ShuttingDown);
     }
-    let identity = handshake(context, &mut framed, ConnectionSide::Acceptor).await?;
-    Ok((identity, framed))
+    authenticate(context, framed, ConnectionSide::Acceptor).await
 }
 
 impl InboundConnection {

@@ -9,7 +9,7 @@
 //! | subject | modules |
 //! |---|---|
 //! | dialling | `addresses` resolves a name, and `connector` keeps an `outbound_link` connected |
-//! | the start of a connection | an HTTP `upgrade`, then `tls`, then the `handshake` |
+//! | the start of a connection | an HTTP `upgrade`, then `tls` with certificates, then the `handshake`, then `encryption` with a secret |
 //! | authentication | `required_proof` chooses the `secret` or the `local_secret`; `member_proofs` recognizes members |
 //! | sending | a `send_queue` has three `lane`s, from which the writer fills a `batch` of `frame`s |
 //! | receiving | the `reassembler` joins fragments, and `serving` runs the handlers |
@@ -41,6 +41,7 @@ mod hello;
 pub mod rejection_marks;
 mod required_proof;
 
+mod encryption;
 mod handshake;
 #[cfg(feature = "tls")]
 mod tls;

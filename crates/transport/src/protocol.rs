@@ -10,10 +10,10 @@ pub struct Protocol {
 impl Protocol {
     /// The version of this build. Each change of the messages between nodes raises the minor version, so that a
     /// later build can refuse the peers that lack it.
-    pub const CURRENT: Self = Self { major: 1, minor: 5 };
+    pub const CURRENT: Self = Self { major: 1, minor: 6 };
 
     /// The oldest version that a peer may have.
-    pub(crate) const OLDEST: Self = Self { major: 1, minor: 5 };
+    pub(crate) const OLDEST: Self = Self { major: 1, minor: 6 };
 
     /// The version negotiated between `self` and `other`; none if the major versions differ.
     pub(crate) fn common(self, other: Self) -> Option<Self> {

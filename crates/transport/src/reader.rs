@@ -27,6 +27,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { source, buffer, keepalive: None, since_yield: 0 }
     }
 
+    pub(crate) fn into_source(self) -> R {
+        self.source
+    }
+
     /// Reports received bytes to `keepalive`.
     pub(crate) fn report_to(&mut self, keepalive: Arc<Keepalive>) {
         self.keepalive = Some(keepalive);

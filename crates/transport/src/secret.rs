@@ -2,6 +2,8 @@ use hmac::{Hmac, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
+use crate::encryption::LinkKey;
+
 /// Shorter secrets can be guessed offline from a recorded handshake.
 const BYTES_MIN: usize = 16;
 
@@ -10,8 +12,7 @@ pub(crate) const PROOF_BYTES: usize = 32;
 
 /// The shared secret of a cluster. It is neither sent nor logged.
 ///
-/// It authenticates nodes when they connect. It neither encrypts nor protects what they send afterwards:
-/// TLS does.
+/// It authenticates nodes when they connect, and gives the key by which they encrypt what they send afterwards.
 #[derive(Clone, Debug)]
 pub struct Secret(SecretString);
 
@@ -43,19 +44,25 @@ impl Secret {
 
     /// Proves for one handshake that the end with `role` knows the secret.
     pub(crate) fn prove(&self, role: ConnectionSide, transcript: &[u8]) -> Vec<u8> {
-        self.mac(role, transcript).finalize().into_bytes().to_vec()
+        self.mac(role.label(), transcript).finalize().into_bytes().to_vec()
     }
 
     /// Verifies a proof in constant time.
     pub(crate) fn verify(&self, role: ConnectionSide, transcript: &[u8], proof: &[u8]) -> bool {
-        self.mac(role, transcript).verify_slice(proof).is_ok()
+        self.mac(role.label(), transcript).verify_slice(proof).is_ok()
     }
 
-    fn mac(&self, role: ConnectionSide, transcript: &[u8]) -> Hmac<Sha256> {
+    /// The key of the connection whose handshake has this transcript.
+    pub(crate) fn link_key(&self, transcript: &[u8]) -> LinkKey {
+        LinkKey(self.mac(b"catga link seed 1", transcript).finalize().into_bytes().into())
+    }
+
+    /// All labels have the same length, so that no other label and transcript give the same bytes.
+    fn mac(&self, label: &[u8; 17], transcript: &[u8]) -> Hmac<Sha256> {
         let key = self.0.expose_secret().as_bytes();
         let mut mac =
             <Hmac<Sha256> as Mac>::new_from_slice(key).expect("an HMAC key may have any length");
-        mac.update(role.label());
+        mac.update(label);
         mac.update(transcript);
         mac
     }
@@ -83,7 +90,6 @@ impl ConnectionSide {
         }
     }
 
-    /// Both labels have the same length, so that no other label and transcript give the same bytes.
     fn label(self) -> &'static [u8; 17] {
         match self {
             Self::Dialler => b"catga link dial 1",

@@ -10,6 +10,8 @@ use catga_transport::{
     Address, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId, Topic,
     TransportOptions,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
 struct Echo;
 
@@ -60,4 +62,40 @@ async fn requests_of_all_lengths_and_a_shutdown_reach_the_peer_over_real_sockets
     let mut link = one.link(&at_two);
     two.shut_down().await;
     link.wait_for(|state| *state == LinkState::ShutDown).await.expect("an open transport");
+}
+
+/// Passes the bytes of one connection on to `target`, and returns what the dialler has sent.
+async fn relay(listener: TcpListener, target: Address) -> Vec<u8> {
+    let (dialler, _) = listener.accept().await.expect("a connection");
+    let acceptor = TcpStream::connect(&*target).await.expect("it listens");
+    let (mut from_dialler, mut to_dialler) = dialler.into_split();
+    let (mut from_acceptor, mut to_acceptor) = acceptor.into_split();
+    tokio::spawn(async move { tokio::io::copy(&mut from_acceptor, &mut to_dialler).await });
+    let mut seen = Vec::new();
+    let mut passed = 0;
+    while from_dialler.read_buf(&mut seen).await.is_ok_and(|length| length > 0) {
+        let _ = to_acceptor.write_all(&seen[passed..]).await;
+        passed = seen.len();
+    }
+    seen
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_a_secret_no_request_crosses_the_network_as_text() {
+    let (one, _) = node(1).await;
+    let (_two, at_two) = node(2).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address: Address = listener.local_addr().expect("an address").to_string().into();
+    let relayed = tokio::spawn(relay(listener, at_two));
+
+    one.connect_to(std::slice::from_ref(&address));
+    let order = Bytes::from("an order of Annabel Example; ".repeat(100));
+    let to = Recipient { address, id: None };
+    let call = one.call(&to, Topic::Application, vec![order.clone()], Duration::from_secs(60));
+    assert!(call.await == Ok(order.clone()));
+    one.shut_down().await;
+
+    let seen = relayed.await.expect("the connection ends");
+    assert!(seen.len() > order.len(), "the order has passed the relay");
+    assert!(!String::from_utf8_lossy(&seen).contains("Annabel"));
 }

@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// Sets the secret that authenticates the members to each other, of at least 16 bytes. It is never sent:
-    /// each peer proves that it knows it.
+    /// each peer proves that it knows it, and then encrypts its connections with a key that derives from it.
     ///
     /// By default, members that are all on the loopback interface share a secret in a file that only their
     /// user can read: `$XDG_STATE_HOME/catga/secret` or `~/.local/state/catga/secret`. The first member

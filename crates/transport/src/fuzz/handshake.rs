@@ -171,7 +171,7 @@ impl Client {
             hello.store = test_peer(2).store.0.to_le_bytes().to_vec().into();
         }
         let peer = hello.peer(options).ok().filter(|_| is_accepted)?;
-        Some(hello.accepted(peer, protocol))
+        Some(hello.accepted(peer, protocol, None))
     }
 }
 
@@ -198,7 +198,8 @@ async fn run_handshake(
     let node = async {
         let result = handshake(&context, &mut framed, role).await;
         drop(framed);
-        result
+        // The key depends on this node's nonce, which `expected` does not know.
+        result.map(|identity| PeerIdentity { link_key: None, ..identity })
     };
     tokio::join!(node, client.run(there, role.other())).0
 }

@@ -14,7 +14,7 @@ use super::handshake::{runtime, with_secret};
 use crate::batch::FrameBatch;
 use crate::connection::FramedStream;
 use crate::frame::{Frame, FrameType, Header};
-use crate::handshake::handshake;
+use crate::handshake::authenticate;
 use crate::lane::{LANES, Lane};
 use crate::reassembler::Reassembler;
 use crate::secret::ConnectionSide;
@@ -217,8 +217,8 @@ async fn accept(listener: &Listener) -> FramedStream {
     let context = context(with_secret(2));
     loop {
         let (stream, _) = listener.accept().await.expect("a connection");
-        let mut framed = FramedStream::over(stream);
-        if handshake(&context, &mut framed, ConnectionSide::Acceptor).await.is_ok() {
+        let framed = FramedStream::over(stream);
+        if let Ok((_, framed)) = authenticate(&context, framed, ConnectionSide::Acceptor).await {
             return framed;
         }
     }

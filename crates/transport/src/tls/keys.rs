@@ -4,14 +4,13 @@ use std::time::Duration;
 use catga_host::Host;
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{
-    CertificateError, CipherSuite, ClientConfig, Error, InconsistentKeys, RootCertStore,
-    ServerConfig,
+    CertificateError, ClientConfig, Error, InconsistentKeys, RootCertStore, ServerConfig,
 };
 
 use super::Tls;
@@ -20,6 +19,7 @@ use super::clock::HostClock;
 use super::errors::describe_certificate_error;
 use super::files::{ParsedFiles, TlsError, TlsFileContents};
 use super::verifier::IssuerVerifier;
+use crate::encryption::{provider, unused_server_name};
 
 /// The protocol inside TLS.
 pub(super) const ALPN: &[u8] = b"catga/1";
@@ -88,15 +88,6 @@ impl TlsKeys {
             }
         }
     }
-}
-
-/// ring's defaults, with the cipher first that is fastest on processors with AES instructions.
-fn provider() -> CryptoProvider {
-    #[allow(deprecated, reason = "ring lacks post-quantum algorithms, but needs only a C compiler")]
-    let mut provider = ring::default_provider();
-    let first = CipherSuite::TLS13_AES_128_GCM_SHA256;
-    provider.cipher_suites.sort_by_key(|suite| suite.suite() != first);
-    provider
 }
 
 fn wrong_certificate(tls: &Tls, why: &str) -> String {
@@ -199,9 +190,4 @@ impl Verifiers {
         server.send_tls13_tickets = 0;
         Ok((Arc::new(client), Arc::new(server)))
     }
-}
-
-/// rustls requires a server name. It is neither sent nor verified.
-pub(super) fn unused_server_name() -> ServerName<'static> {
-    ServerName::try_from("node.catga.invalid").expect("a valid DNS name")
 }

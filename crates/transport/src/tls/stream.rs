@@ -11,11 +11,9 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::Credentials;
 use super::certificate_names::CertificateNames;
 use super::errors::describe_error;
-use super::keys::{ALPN, unused_server_name};
+use super::keys::ALPN;
+use crate::encryption::{buffered, unused_server_name};
 use crate::handshake::HandshakeError;
-
-/// Bytes per read, also before the peer is authenticated.
-const READ_BYTES: usize = 16 << 10;
 
 /// How much input of a rejected peer is read and discarded, so that the peer can read the alert.
 const DISCARD_BYTES: u64 = 64 << 10;
@@ -58,12 +56,6 @@ impl Credentials {
             Err((error, stream)) => Err(handshake_failed(&*self.host, &error, stream).await),
         }
     }
-}
-
-/// Buffers reads, because rustls reads 4 KiB at a time and a system call for each costs more than the
-/// decryption.
-fn buffered(stream: Connection) -> BufReader<Connection> {
-    BufReader::with_capacity(READ_BYTES, stream)
 }
 
 fn peer_certificate(state: &CommonState) -> Result<CertificateNames, HandshakeError> {

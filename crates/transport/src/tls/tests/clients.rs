@@ -11,10 +11,11 @@ use rustls::version::TLS13;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio_rustls::TlsConnector;
 
-use super::super::keys::{ALPN, unused_server_name};
+use super::super::keys::ALPN;
 use super::super::verifier::IssuerVerifier;
 use super::authority::{Authority, CLUSTER, Issued, context, credentials};
 use crate::context::TransportContext;
+use crate::encryption::unused_server_name;
 use crate::handshake::HandshakeError;
 use crate::tests::{Node, SECOND, TestNetwork, options};
 use crate::{connector, inbound_connection};
