@@ -2,6 +2,7 @@
 
 use catga::admin::Backups;
 use catga::host::{MachineCheck, MachineNeeds, Severity};
+use catga::http::ApiKeys;
 use catga::tools::{check_backups, doctor};
 use catga::{Cluster, DataDir};
 use serde_json::json;
@@ -17,8 +18,17 @@ pub(crate) async fn examine(output: Output) -> Done {
         (doctor(&cluster).await, MachineNeeds::from(&cluster).data_dir)
     } else {
         let dir = data_dir(None)?;
-        (doctor(&DataDir::new(&dir)).await, dir)
+        let mut data = DataDir::new(&dir);
+        if let Some(version) = settings.node.engine_version_max.get()? {
+            data = data.engine_version_max(version);
+        }
+        (doctor(&data).await, dir)
     };
+    if let Some(file) = settings.http.api_keys.file.get()?
+        && let Err(error) = ApiKeys::in_file(file)
+    {
+        checks.push(MachineCheck::new("options", Severity::Error, error.to_string()));
+    }
     let backups = settings.backup.dir.get()?.map(Backups::new);
     if let Some(backups) = backups {
         checks.push(check_backups(&backups, &dir).await);

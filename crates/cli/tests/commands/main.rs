@@ -43,6 +43,22 @@ fn catga(arguments: &[&str], data: &Path) -> Output {
     command.args(arguments).output().expect("it runs")
 }
 
+#[test]
+fn the_doctor_reports_an_engine_version_and_a_file_of_keys_that_prevent_the_start() {
+    let dir = tempfile::tempdir().expect("a directory");
+    fs::write(dir.path().join("keys.toml"), b"# Schl\xfcssel").expect("written");
+    for (name, value, why) in [
+        ("ENGINE_VERSION_MAX", "6", "set ENGINE_VERSION_MAX=7"),
+        ("CATGA__HTTP__API_KEYS__FILE", "keys.toml", "save it as UTF-8"),
+    ] {
+        let mut doctor = Command::new(env!("CARGO_BIN_EXE_catga"));
+        doctor.env_clear().env(name, value).current_dir(dir.path()).arg("doctor");
+        let output = doctor.output().expect("it runs");
+        let is_named = String::from_utf8_lossy(&output.stdout).contains(why);
+        assert!(is_named && !output.status.success(), "{output:?}");
+    }
+}
+
 /// The result of a command that succeeds, as JSON.
 fn json_of(arguments: &[&str], data: &Path) -> Value {
     let output = catga(&[arguments, &["-o", "json"]].concat(), data);
