@@ -18,6 +18,8 @@ x-node: &node
 x-environment: &environment
   CLUSTER_MEMBERS: http://node1:5001,http://node2:5001,http://node3:5001
   CLUSTER_SECRET: ${CLUSTER_SECRET:?write a secret into deploy/.env}
+  # Remove it before you publish a port beyond localhost.
+  HTTP_PUBLIC: "true"
   BACKUP_EVERY: 1m
   # The volume is lost with this machine. For a bucket, write s3://BUCKET/PREFIX and the next variables into deploy/.env.
   BACKUP_DIR: ${BACKUP_DIR:-/backups}

@@ -118,6 +118,7 @@ spec:
                 secretKeyRef:
                   name: orders
                   key: cluster-secret
+            # No pod starts until the program or a variable says who may call: see docs/operate/deploying.md.
             - name: BIND
               value: 0.0.0.0
             - name: DATA_DIR

@@ -76,7 +76,7 @@ pub(crate) async fn place_orders(
 fn server(node: &Node) -> Server {
     let place = post::<PlaceOrder>().created(|order| format!("/orders/{}", order.id));
     let token = AdminToken::new("the-token-of-the-budget").expect("it is long enough");
-    Server::new(node.clone(), Routes::new("Shop").route("/orders", place))
+    Server::new(node.clone(), Routes::new("Shop").public().route("/orders", place))
         .admin(token)
         .drain_on(pending())
 }

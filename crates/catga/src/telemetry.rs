@@ -81,8 +81,8 @@ pub fn start() -> Result<Telemetry> {
 /// As [`start`], with `variables` instead of the process environment. Pass the variables of a configuration to apply
 /// its `traces` section.
 ///
-/// OpenTelemetry itself reads the variables for headers, compression, resource attributes, and the delay and size of
-/// batches. Those always come from the process.
+/// OpenTelemetry itself reads the variables for compression, resource attributes and the size of batches.
+/// Those always come from the process.
 ///
 /// ```
 /// let variables = catga::Environment::from_iter([("LOG_FORMAT", "json")]); // or `config.variables()`

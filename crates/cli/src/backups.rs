@@ -114,7 +114,7 @@ pub(crate) async fn restore(
              {}NODE_ID={} DATA_DIR={} {}\n\n{}\
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
              a member, such as node1: otherwise restore again with such a name.\n\
-             A program without `.config(…)` ignores DATA_DIR: move the directory to its `.data_dir(…)`.\n\
+             A program without `.config(…)` takes no DATA_DIR: move the directory to its `.data_dir(…)` instead.\n\
              Erase again the people who were erased while no node could write to the backups.\n\
              With BACKUP_EVERY, run `backup` once if this node replaces the original: the schedule waits for that.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",

@@ -102,6 +102,7 @@ sections! {
     HttpSettings {
         port: u16 = port().default("5001"), "The port on which the node listens";
         bind: IpAddr = bind().default("localhost"), "The address on which the node listens";
+        public: bool = switch().variable("HTTP_PUBLIC").default("false"), "Whether a server without callers may listen beyond this machine";
         admin_token: String = secret().variable("ADMIN_TOKEN"), "The token of operators";
         cors_origins: Vec<String> = list().variable("CORS_ORIGINS"), "The origins of web pages that may call";
         trusted_proxies: Vec<String> = list().variable("TRUSTED_PROXIES"), "The proxies whose `X-Forwarded-For` counts";

@@ -1,4 +1,5 @@
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use catga_core::Fault;
@@ -79,12 +80,21 @@ pub enum ServeError {
         "the variable {0} is blank, so the server would admit all clients: set a value, or unset it"
     )]
     BlankVariable(String),
-    /// These files and variables have settings, and the node has no configuration that would apply them.
+    /// The server would open its routes to other machines, and has neither callers nor `Routes::public`.
+    #[error("{0}")]
+    Exposed(String),
+    /// Files or variables have settings, and the node has no configuration that would apply them.
     #[error(
-        "the node does not apply {}: add `.config(&Config::load()?)` to its builder, or remove what is not meant for it",
-        .0.join(", ")
+        "the node does not apply {}: add `.config(&Config::load()?)` to its builder, or remove what is not meant for it{}",
+        names.join(", "),
+        data_dir.as_deref().map(data_advice).unwrap_or_default()
     )]
-    UnreadSettings(Vec<String>),
+    UnreadSettings {
+        /// The files and variables.
+        names: Vec<String>,
+        /// Where the node keeps its data without them.
+        data_dir: Option<PathBuf>,
+    },
     /// Settings of the configuration are invalid. Each reason names their lines or variables.
     #[error("the settings are invalid: {}", .0.join("; "))]
     Settings(Vec<String>),
@@ -100,6 +110,15 @@ pub enum ServeError {
     /// The node failed, for example because of its disk.
     #[error("the node has failed: {0}")]
     Node(Fault),
+}
+
+/// Settings that are applied for the first time may name another journal, which would begin empty.
+fn data_advice(dir: &Path) -> String {
+    format!(
+        ". Its data is in {}: before you add that line, remove each setting of another data directory, cluster or \
+         journal, or move the data there",
+        dir.display()
+    )
 }
 
 impl ServeError {

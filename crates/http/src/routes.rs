@@ -161,7 +161,8 @@ impl Routes {
     ///
     /// Without this function, or if it returns `None`, a request has no principal. Such a request is served; use
     /// [`callers`](Self::callers) to reject it. As with callers, a form that a page of another origin sends with a
-    /// principal's cookie gets 403.
+    /// principal's cookie gets 403, except at the routes of [`merge_open`](Self::merge_open) and
+    /// [`fallback_open`](Self::fallback_open).
     ///
     /// So requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
     /// The messages of axum handlers have no principal, and rate limits apply per address.

@@ -70,6 +70,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
 /// | variable | in place of |
 /// |---|---|
 /// | `PORT`, `BIND` | [`listen`](Self::listen) |
+/// | `HTTP_PUBLIC` | [`Routes::public`] |
 /// | `HTTP_IDLE_TIMEOUT` | [`idle_timeout`](Self::idle_timeout) |
 /// | `DRAIN_WAIT` | [`grace`](Self::grace) |
 /// | `CORS_ORIGINS`, separated by commas | [`allow_origins`](Self::allow_origins) |
@@ -89,7 +90,7 @@ async fn serve_by_environment(node: Node, routes: Routes) -> Result<(), ServeErr
 /// use catga::http::{Routes, Server};
 ///
 /// # async fn example(node: catga::Node) -> catga::Result<()> {
-/// Server::new(node, Routes::new("Shop"))
+/// Server::new(node, Routes::new("Shop").public())
 ///     .listen(([0, 0, 0, 0], 8080).into())
 ///     .grace(Duration::from_secs(30))
 ///     .run()
@@ -140,6 +141,8 @@ impl Server {
 
     /// Sets the address to listen on. Port 0 picks a free port, which the node's endpoint then reports. If the node
     /// already listens for peers at another address, it keeps doing so.
+    ///
+    /// Beyond loopback, the routes need [callers](Routes::callers), or must be [public](Routes::public).
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.address = Some(address);
         self

@@ -26,6 +26,7 @@ impl Interconnect {
         match self {
             Self::Networks(network, names) => {
                 let options = options.host(network.host(number)).variable("CLUSTER_SECRET", SECRET);
+                let options = options.variable("HTTP_PUBLIC", "true");
                 let launcher = network.launcher(number);
                 match names {
                     Ok(names) => options

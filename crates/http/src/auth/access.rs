@@ -19,7 +19,9 @@ use catga_telemetry::{FaultTexts, NodeTracer};
 pub use self::caller::Caller;
 pub(crate) use self::caller_fields::{CallerFields, FilledField};
 pub(crate) use self::error::AccessError;
-pub(crate) use self::guard::{AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL};
+pub(crate) use self::guard::{
+    APPLICATION_GRANT, AdmittedClient, Audience, Guard, METRICS_GRANT, RECHECK_INTERVAL,
+};
 pub(crate) use self::middleware::{admit, guarded, within_slots};
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;

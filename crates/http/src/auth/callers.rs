@@ -90,13 +90,14 @@ enum CredentialOptions {
     Tokens(Box<Tokens>),
 }
 
-/// True if one of `callers` takes tokens, and has no claim for their grants.
+/// True if `callers` take only tokens, and have no claim for their grants. No caller can then have a grant.
 pub(crate) fn lacks_grant_claims(callers: &[Authentication]) -> bool {
-    callers.iter().any(|authentication| match &authentication.options {
+    let lacks_claim = |authentication: &Authentication| match &authentication.options {
         #[cfg(feature = "tokens")]
         Some(CredentialOptions::Tokens(tokens)) => !tokens.may_grant(),
         Some(CredentialOptions::ApiKeys(_)) | None => false,
-    })
+    };
+    !callers.is_empty() && callers.iter().all(lacks_claim)
 }
 
 /// The result of a verifier for one request.

@@ -1,5 +1,6 @@
 //! The options of routes that concern callers.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -7,7 +8,7 @@ use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
 use catga_runtime::{APPLICATION_PREFIX, FindingStore, Node};
 
 use super::{RouteSettings, Routes};
-use crate::auth::access::{Access, Audience, NEEDS_CALLERS};
+use crate::auth::access::{APPLICATION_GRANT, Access, Audience, NEEDS_CALLERS, Policy};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
@@ -25,6 +26,7 @@ const CA_WITHOUT_CERTIFICATES: &str = "`http.tls_client_ca` has no effect, since
 pub(super) struct AccessOptions {
     callers: Vec<Authentication>,
     ids_are_global: bool,
+    is_public: bool,
     has_open_api_page: bool,
     has_open_metrics: bool,
     pub(super) rates: RateOptions,
@@ -70,6 +72,42 @@ impl Routes {
     #[must_use]
     pub fn has_callers(&self) -> bool {
         self.access.has_callers()
+    }
+
+    /// Lets a server without [callers](Self::callers) listen beyond this machine: the routes are for anyone who reaches
+    /// them, or a proxy or a layer authenticates their clients. `HTTP_PUBLIC=true` says the same without a new build.
+    ///
+    /// ```
+    /// let behind_a_gateway = catga_http::Routes::new("Shop").public();
+    /// ```
+    pub fn public(mut self) -> Self {
+        self.access.is_public = true;
+        self
+    }
+
+    /// The error if a server at `ip` would open a route to other machines, and nothing says that it should.
+    pub(crate) fn exposure_fault(&self, ip: IpAddr, http: &HttpSettings) -> Option<String> {
+        let is_public = self.access.is_public || http.public.or_built_in().unwrap_or(false);
+        if ip.to_canonical().is_loopback() || is_public || self.has_callers() {
+            return None;
+        }
+        let of_messages = self.policies().map(Policy::audience);
+        let mut audiences = of_messages.chain(self.fallback.iter().map(|(_, audience)| *audience));
+        let needs_callers =
+            !self.others.is_empty() || audiences.any(|audience| audience == Audience::Callers);
+        needs_callers.then(|| {
+            format!(
+                "the server would listen on {ip} and authenticates no callers, so every client that reaches it could \
+                 use every route; add `Routes::callers`, or set `http.tokens` or `http.api_keys`. If that is meant, or \
+                 a proxy or a layer authenticates, add `Routes::public`, or set HTTP_PUBLIC=true"
+            )
+        })
+    }
+
+    /// The access rules of the routes of messages and events.
+    fn policies(&self) -> impl Iterator<Item = &Policy> {
+        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
+        of_messages.chain(self.events.iter().map(|events| &events.policy))
     }
 
     /// Declares that no two tenants have a caller with the same id, so that [`caller_is`](crate::Route::caller_is)
@@ -156,14 +194,17 @@ impl Routes {
     pub(crate) fn access_faults(mut self, http: &HttpSettings) -> Vec<String> {
         let mut faults = self.access.apply(http);
         faults.extend(self.grant_claims_fault(None));
+        if let Ok(Some(ip)) = http.bind.get() {
+            faults.extend(self.exposure_fault(ip, http));
+        }
         faults
     }
 
     /// The error if a route or an operator needs a grant, and the program has not said where a token has its grants.
     pub(super) fn grant_claims_fault(&self, operator_grant: Option<&String>) -> Option<String> {
-        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
-        let policies = of_messages.chain(self.events.iter().map(|events| &events.policy));
-        let grant = policies.flat_map(|policy| &policy.grants).chain(operator_grant).next()?;
+        let of_routes = self.policies().flat_map(|policy| &policy.grants).chain(operator_grant);
+        let of_exports = self.exports.map(|_| APPLICATION_GRANT);
+        let grant = of_routes.map(String::as_str).chain(of_exports).next()?;
         callers::lacks_grant_claims(&self.access.callers).then(|| {
             format!(
                 "a route needs the grant `{grant}`, and the tokens have no claim for grants; name it with \

@@ -83,6 +83,13 @@ impl Server {
             unread_settings::check(&node)?;
         }
         unread_settings::check_without_config(&node)?;
+        let planned = match address.or(node.listening_at()) {
+            Some(address) => address,
+            None => from_env::address(http)?,
+        };
+        if let Some(why) = routes.exposure_fault(planned.ip(), http) {
+            return Err(ServeError::Exposed(why));
+        }
         let apps = routes.assemble(node.clone(), &settings)?;
         let Routers { regular, spare, plain } = match &*origins {
             [] => apps,
@@ -113,17 +120,6 @@ impl Server {
         let api = format!("{endpoint}/swagger-ui");
         let connections_max = connections.max();
         tracing::info!(node = %node.name(), address = %local, api, connections_max, authenticates = knows_callers, "serving");
-        if !knows_callers && !local.ip().is_loopback() {
-            let advice = match node.configured_settings() {
-                Some(_) => "set `http.tokens` or `http.api_keys`, or add `Routes::callers`,",
-                None => "add `Routes::callers`",
-            };
-            tracing::warn!(
-                address = %local,
-                "the server authenticates no callers: every client that reaches it may send every message \
-                 that has a route; {advice} unless a proxy or a layer authenticates them"
-            );
-        }
         if settings.admin.is_some() && settings.dashboard.has_page {
             let program = crate::base::program::program();
             // The command finds the admin token in the data directory.

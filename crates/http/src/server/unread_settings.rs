@@ -83,7 +83,10 @@ pub(super) fn check_without_config(node: &Node) -> Result<(), ServeError> {
             unread.push(name);
         }
     }
-    if unread.is_empty() { Ok(()) } else { Err(ServeError::UnreadSettings(unread)) }
+    if unread.is_empty() {
+        return Ok(());
+    }
+    Err(ServeError::UnreadSettings { names: unread, data_dir: node.data_dir().map(Path::to_owned) })
 }
 
 /// True if the data directory of `node` is `given`, or lies in it: the program has read the variable itself.

@@ -319,3 +319,30 @@ async fn a_head_that_is_not_http_is_400_without_a_body() {
     let got = rest(&mut serving.say(head).await).await;
     assert!(got.starts_with("HTTP/1.1 400") && got.ends_with("\r\n\r\n"), "{got}");
 }
+
+#[tokio::test]
+async fn beyond_loopback_a_server_needs_callers_or_public_routes() {
+    let run = async |settings: &str, routes: Routes| {
+        let node = crate::configuration::configured(settings).start().await.expect("it starts");
+        let server = Server::new(node, routes).listen(([0, 0, 0, 0], 0).into());
+        server.grace(Duration::ZERO).drain_on(async {}).run().await
+    };
+    let none = || Routes::new("Store");
+    let me = || none().route("/me", catga_http::get::<crate::store::WhoAmI>());
+    let own = axum::Router::new().route("/report", axum::routing::get("all orders"));
+    for open in [me(), me().principal(|_| None), none().merge(own)] {
+        let error = run("", open).await.expect_err("each client could call").to_string();
+        assert!(error.contains("add `Routes::public`, or set HTTP_PUBLIC=true"), "{error}");
+    }
+    for (settings, routes) in [
+        ("", me().public()),
+        ("http.public = true", me()),
+        ("", me().callers(crate::store::by_header)),
+        ("", none()),
+    ] {
+        run(settings, routes).await.expect("it serves");
+    }
+
+    let config = catga::Config::loader().text("http.bind = '0.0.0.0'").load().expect("valid");
+    assert!(me().check_settings(config.variables()).is_err(), "it is known before the start");
+}

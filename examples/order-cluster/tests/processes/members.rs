@@ -144,6 +144,7 @@ async fn a_node_joins_from_another_machine() {
         ("NODE_ID", "node6"),
         ("PORT", "5006"),
         ("BIND", "0.0.0.0"),
+        ("HTTP_PUBLIC", "true"),
         ("CLUSTER_MEMBERS", &elsewhere),
         ("DATA_DIR", data.to_str().expect("UTF-8")),
     ];

@@ -156,6 +156,12 @@ fn payload(choices: &mut Choices<'_>) -> Vec<u8> {
 #[test]
 fn every_peer_request_is_answered() {
     let mut fixture = Fixture::start();
+    // Otherwise a change of the protocol could leave all requests undecoded, and the target without effect.
+    let id = fixture.id();
+    let valid = request("tally.add", b"\x82\xa5tally\xa1a\xa6amount\x91\x01", id, 10_000_000);
+    let runs = fixture.runs.load(Ordering::Relaxed);
+    let answer = fixture.ask(0, valid.into());
+    assert!(fixture.runs.load(Ordering::Relaxed) > runs, "{answer:?}");
     catga_fuzz::target!(1_500, 512, |input: &[u8]| {
         let mut choices = Choices::new(input);
         let to = if choices.byte() < 200 { 0 } else { 2 };

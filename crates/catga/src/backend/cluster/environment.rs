@@ -241,7 +241,8 @@ mod tests {
         ] {
             let faults = faults_of(cluster);
             assert!(faults[0].starts_with(starts), "{faults:?}");
-            assert!(faults[0].contains(variable), "{faults:?}");
+            let forms = [format!("({variable}"), format!("set {variable}=")];
+            assert!(forms.iter().any(|form| faults[0].contains(form)), "{faults:?}");
         }
     }
 }

@@ -29,7 +29,7 @@ const RECHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 pub(crate) const METRICS_GRANT: &str = "catga:metrics";
 
 /// The grant that makes a caller an application.
-const APPLICATION_GRANT: &str = "catga:application";
+pub(crate) const APPLICATION_GRANT: &str = "catga:application";
 
 /// The clients that a route admits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -169,8 +169,13 @@ async fn cognito() {
     ];
     let settings = settings_of("Amazon Cognito");
     check(settings, claims.clone(), &cases).await;
-    let cases = [(None, json!({}), "the claim `token_use`"), (None, id, ann)];
-    check(&format!("{settings}required_claims = ['token_use=id']"), claims, &cases).await;
+    let cases = [(None, json!({}), ann), (None, id, ann)];
+    check(
+        &format!("{settings}required_claims = ['token_use=access', 'token_use=id']"),
+        claims,
+        &cases,
+    )
+    .await;
 }
 
 #[tokio::test]

@@ -40,6 +40,7 @@ fn directories_in_use_are_noticed_before_a_node_starts() {
 
 #[test]
 fn errors_of_unknown_members_name_the_variables_to_set() {
+    const PUBLIC: (&str, &str) = ("HTTP_PUBLIC", "true");
     let dir = tempfile::tempdir().expect("a directory");
     for (variables, parts) in [
         (&[("NODE_ID", "node4")][..], &["NODE_ID", "`node4`", "node3", "--nodes 1"][..]),
@@ -49,9 +50,10 @@ fn errors_of_unknown_members_name_the_variables_to_set() {
         (&[("NODE_ID", "node1"), ("PORT", "5002")], &["NODE_ID", "`node1`", "PORT", "node2"]),
         (&[("CLUSTER_MEMBERS", "http://here")], &["CLUSTER_MEMBERS", "`http://here`", "a port"]),
         (&[("CLUSTER_MEMBERS", "http://10.0.0.1:65535,http://10.0.0.2:65535")], &["set NODE_ID"]),
-        (&[("BIND", "0.0.0.0")], &["BIND", "NODE_ID", "127.0.0.1"]),
+        (&[("BIND", "0.0.0.0")], &["authenticates no callers", "HTTP_PUBLIC=true"]),
+        (&[("BIND", "0.0.0.0"), PUBLIC], &["BIND", "NODE_ID", "127.0.0.1"]),
         (&[("NODE_ID", "node1"), ("BIND", "here")], &["BIND", "`here`", "an IP address"]),
-        (&[("NODE_ID", "node1"), ("BIND", "0.0.0.0")], &["CLUSTER_SECRET"]),
+        (&[("NODE_ID", "node1"), ("BIND", "0.0.0.0"), PUBLIC], &["CLUSTER_SECRET"]),
         (&[("NODE_ID", "node1"), ("CLUSTER_SECRET", "short")], &["secret", "16 bytes"]),
     ] {
         let (code, output) = run(&[], variables, dir.path());

@@ -153,7 +153,7 @@ impl TracedNodes {
         };
         let nodes = join_all(subscribers.into_iter().enumerate().map(start)).await;
         for node in &nodes {
-            let routes = Routes::new("Shop").route("/orders", post::<Place>());
+            let routes = Routes::new("Shop").public().route("/orders", post::<Place>());
             tokio::spawn(Server::new(node.clone(), routes).drain_on(std::future::pending()).run());
         }
         cluster.wait_until("all serve", || nodes.iter().all(|it| it.endpoint().is_some())).await;
