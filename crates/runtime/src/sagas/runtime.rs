@@ -41,6 +41,8 @@ pub(super) struct SagaMetrics {
     pub(super) open: Family<Gauge>,
     /// The attempts at steps and compensations, by outcome.
     steps: FixedFamily<Counter>,
+    /// The series `done` of `steps`. A lookup would cost each step 500 instructions.
+    done_steps: OnceLock<Counter>,
 }
 
 impl SagaRuntime {
@@ -61,6 +63,7 @@ impl SagaRuntime {
             metrics: SagaMetrics {
                 open: metrics.add("sagas", "Open sagas, as reported by the leader", None),
                 steps: metrics.add("saga_steps", "Attempts at steps and compensations", None),
+                done_steps: OnceLock::new(),
             },
             local_starts: LocalStarts::default(),
             long_checks: LongChecks::default(),
@@ -72,7 +75,12 @@ impl SagaRuntime {
 impl SagaMetrics {
     /// Counts one attempt at a step or a compensation.
     pub(super) fn count_step(&self, outcome: &'static str) {
-        self.steps.get_or_create(&[("outcome", outcome)]).inc();
+        let series = || self.steps.get_or_create_owned(&[("outcome", outcome)]);
+        if outcome == "done" {
+            self.done_steps.get_or_init(series).inc();
+        } else {
+            series().inc();
+        }
     }
 }
 
