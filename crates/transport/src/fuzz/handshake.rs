@@ -43,7 +43,7 @@ fn secret() -> Secret {
     Secret::new(SECRET).expect("a long secret")
 }
 
-pub(super) fn with_secret(id: u64) -> TransportOptions {
+fn with_secret(id: u64) -> TransportOptions {
     TransportOptions { secret: Some(secret()), ..options(id) }
 }
 

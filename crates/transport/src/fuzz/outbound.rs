@@ -10,7 +10,7 @@ use catga_journal::PeerError;
 use tokio::io::AsyncWriteExt;
 
 use super::frames::{READER_BYTES, TOPICS, frames, write_checksums};
-use super::handshake::{runtime, with_secret};
+use super::handshake::runtime;
 use crate::batch::FrameBatch;
 use crate::connection::FramedStream;
 use crate::frame::{Frame, FrameType, Header};
@@ -18,7 +18,7 @@ use crate::handshake::authenticate;
 use crate::lane::{LANES, Lane};
 use crate::reassembler::Reassembler;
 use crate::secret::ConnectionSide;
-use crate::tests::{Node, SECOND, TestNetwork, address, context, ms, spawn_calls};
+use crate::tests::{Node, SECOND, TestNetwork, address, context, ms, options, spawn_calls};
 use crate::{Topic, TransportOptions};
 
 const ITERATIONS: usize = 1_500;
@@ -214,7 +214,7 @@ async fn peer_view(node: &Node, framed: &mut FramedStream) -> PeerView {
 
 /// Accepts the next connection of the node.
 async fn accept(listener: &Listener) -> FramedStream {
-    let context = context(with_secret(2));
+    let context = context(options(2));
     loop {
         let (stream, _) = listener.accept().await.expect("a connection");
         let framed = FramedStream::over(stream);
@@ -264,7 +264,7 @@ async fn run(
     let net = TestNetwork::default();
     let listener = net.listen(&address(2));
     let node =
-        Node::with(&net, TransportOptions { max_request: input.response_max(), ..with_secret(1) });
+        Node::with(&net, TransportOptions { max_request: input.response_max(), ..options(1) });
     let to = address(2);
     let call = |it: &Request| node.call_within(&to, it.topic, it.payload.clone(), SECOND);
     let (mut kept, mut cancelled) = (Vec::new(), Vec::new());
