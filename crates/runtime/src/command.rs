@@ -153,7 +153,6 @@ impl Commands {
             cipher.is_some(),
         ));
 
-        people::unknown_reads::count_in_current_runtime();
         let cipher = cipher.map(|cipher| ComparingCipher::around(cipher, &node));
         let people = Arc::new(PersonKeys {
             node: node.clone(),

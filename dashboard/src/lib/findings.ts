@@ -90,7 +90,6 @@ export const FINDINGS = [
   { code: "key-guessable", class: "needs-programmer", severity: "warning", title: "An idempotency key can be guessed" },
   { code: "key-shared", class: "needs-programmer", severity: "warning", title: "Callers share an idempotency key" },
   { code: "person-id-shared", class: "needs-programmer", severity: "warning", title: "Two people share an id" },
-  { code: "personal-unverified", class: "needs-programmer", severity: "warning", title: "Personal data was read without a check" },
   { code: "placement-undeclared", class: "needs-programmer", severity: "warning", title: "The shards lack a declaration" },
   { code: "projection-large", class: "needs-programmer", severity: "warning", title: "The projection {projection} is large" },
   { code: "retry-in-doubt", class: "needs-programmer", severity: "warning", title: "A command may have got the answer of another" },

@@ -54,18 +54,6 @@ impl CurrentCall {
         Self::of(&Context { failed_attempts, ..Context::inherited() })
     }
 
-    /// An empty call, unless one is current.
-    pub(crate) fn any() -> Self {
-        let empty = || {
-            Arc::new(Inherited {
-                context: Context::default(),
-                remaining: None,
-                on_shared_key: None,
-            })
-        };
-        Self((!Self::is_set()).then(empty))
-    }
-
     /// The call with `context`. `remaining` returns the time until its deadline.
     pub fn with_deadline(
         context: &Context,

@@ -50,6 +50,7 @@ pub(crate) fn decode_with_skipped_field<F: Format, T: Serialize + DeserializeOwn
 pub(crate) fn read_with_skipped_field<F: StreamFormat, T: Serialize + DeserializeOwned>(
     bytes: &mut dyn Read,
 ) -> Result<(T, Option<&'static str>), DecodeError> {
+    let _stored = crate::Decryption::allow_stored();
     let Probe(found, value) = F::decode_from::<Probe<T>>(bytes)?;
     let skipped = match AlikeVariants::of::<T>() {
         Some(alike) => Some(alike.within),

@@ -1,10 +1,10 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{CurrentCall, Person, split_shard_mark};
+use crate::{Person, split_shard_mark};
 
 thread_local! {
     /// The people whose data is decrypted while this thread serializes.
@@ -12,38 +12,22 @@ thread_local! {
     static ORIGIN: Cell<Origin> = const { Cell::new(Origin::Unknown) };
 }
 
-/// Counts the deserialized values of an unknown origin.
-static UNKNOWN_READS: OnceLock<Counter> = OnceLock::new();
-
-struct Counter {
-    add: fn(),
-    get: fn() -> u64,
-}
-
 /// Where the values come from that a thread deserializes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    /// The code of the program, which may parse what a caller has sent.
+    /// The code of the program, which may parse what a caller has sent. Refused, unless Catga reads stored data.
     Unknown,
     Stored,
+    /// Refused, even if a format of Catga decodes it.
     Outside,
     /// From outside, and accepted.
     Watched,
     /// The same, after a value was read.
     Seen,
-    /// From outside, unless Catga reads stored data.
-    Mixed,
 }
 
 /// Restores the origin, also after a panic.
 struct FormerOrigin(Origin);
-
-impl FormerOrigin {
-    #[inline]
-    fn replace_if(applies: bool, origin: Origin) -> Option<Self> {
-        applies.then(|| Self(ORIGIN.replace(origin)))
-    }
-}
 
 impl Drop for FormerOrigin {
     #[inline]
@@ -54,19 +38,13 @@ impl Drop for FormerOrigin {
 
 /// True if this thread may not deserialize personal data.
 pub(super) fn is_refused() -> bool {
-    matches!(ORIGIN.get(), Origin::Outside | Origin::Mixed)
+    matches!(ORIGIN.get(), Origin::Outside | Origin::Unknown)
 }
 
 /// Notes that this thread has deserialized personal data.
 pub(super) fn note_read() {
-    match ORIGIN.get() {
-        Origin::Watched => ORIGIN.set(Origin::Seen),
-        Origin::Unknown => {
-            if let Some(counter) = UNKNOWN_READS.get() {
-                (counter.add)();
-            }
-        }
-        _ => {}
+    if ORIGIN.get() == Origin::Watched {
+        ORIGIN.set(Origin::Seen);
     }
 }
 
@@ -125,22 +103,6 @@ impl Decryption {
         read()
     }
 
-    /// As [`refuse_in`](Self::refuse_in), for code of the program that also reads [stored data](Self::allow_stored_in).
-    #[doc(hidden)]
-    pub fn refuse_unstored_in<R>(run: impl FnOnce() -> R) -> R {
-        let _former = FormerOrigin(ORIGIN.replace(Origin::Mixed));
-        // The fast path of a call without a context does not allow stored data.
-        CurrentCall::any().enter(run)
-    }
-
-    /// Polls a handler. What it deserializes itself is not refused, and is [counted](Self::unknown_reads).
-    #[doc(hidden)]
-    #[inline]
-    pub fn count_in<R>(poll: impl FnOnce() -> R) -> R {
-        let _former = FormerOrigin::replace_if(ORIGIN.get() == Origin::Mixed, Origin::Unknown);
-        poll()
-    }
-
     /// Calls `read`, which deserializes stored data.
     #[doc(hidden)]
     #[inline]
@@ -154,8 +116,7 @@ impl Decryption {
     #[inline]
     #[must_use]
     pub fn allow_stored() -> impl Sized {
-        let is_open = matches!(ORIGIN.get(), Origin::Unknown | Origin::Mixed);
-        FormerOrigin::replace_if(is_open, Origin::Stored)
+        (ORIGIN.get() == Origin::Unknown).then(|| FormerOrigin(ORIGIN.replace(Origin::Stored)))
     }
 
     /// Calls `read`, which deserializes a message from outside. The flag is true if it has read personal data.
@@ -163,18 +124,6 @@ impl Decryption {
     pub fn watch_in<R>(read: impl FnOnce() -> R) -> (R, bool) {
         let _former = FormerOrigin(ORIGIN.replace(Origin::Watched));
         (read(), ORIGIN.get() == Origin::Seen)
-    }
-
-    /// How often the program has deserialized personal data that is not stored data.
-    #[doc(hidden)]
-    pub fn unknown_reads() -> u64 {
-        UNKNOWN_READS.get().map_or(0, |counter| (counter.get)())
-    }
-
-    /// Sets the counter of [`unknown_reads`](Self::unknown_reads), once.
-    #[doc(hidden)]
-    pub fn count_unknown_reads(add: fn(), get: fn() -> u64) {
-        UNKNOWN_READS.get_or_init(|| Counter { add, get });
     }
 
     /// Takes the ids of the people whose data was serialized, but who have not been added yet.

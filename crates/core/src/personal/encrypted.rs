@@ -86,7 +86,8 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
         if decryption::is_refused() {
             return Err(de::Error::custom(
                 "a caller or a producer cannot send a `Personal`; the service must take the plain value, and \
-                 encrypt it with `tx.person`",
+                 encrypt it with `tx.person`. Read a value that the program has stored itself with \
+                 `catga::MessagePack::decode`, and let an inbox of your own outbox `trust_personal`",
             ));
         }
         deserializer.deserialize_any(Read(PhantomData)).inspect(|_| decryption::note_read())

@@ -7,7 +7,6 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
-use catga_core::Decryption;
 use catga_runtime::{Finding, FindingCode, Node, NodeState};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -104,21 +103,14 @@ pub(crate) fn pages(
     ]
 }
 
-/// The program may parse its own values too, so no layer can refuse a `Personal` there.
-const UNKNOWN_READ: &str = "the program has deserialized a `Personal` itself, such as from a WebSocket or an \
-     uploaded file, and a caller could send the data of any person there; take the plain value from callers, and read \
-     your own stored values with `catga::MessagePack::decode`";
-
 /// Adds the checks of the server to the node's health, for as long as it is in use.
 fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encryption>>) {
-    let (access, reads) = (Arc::downgrade(access), Decryption::unknown_reads());
+    let access = Arc::downgrade(access);
     node.register_check(move || {
         let access = access.upgrade()?;
         let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
         let unreadable = warnings.map(|why| FindingCode::CredentialsUnreadable.finding(why));
-        let unverified = (Decryption::unknown_reads() > reads)
-            .then(|| FindingCode::PersonalUnverified.finding(UNKNOWN_READ));
-        Some(unreadable.chain(unverified).chain(access.exposures.current()).collect())
+        Some(unreadable.chain(access.exposures.current()).collect())
     });
     if let Some(tls) = tls.map(Arc::downgrade) {
         node.register_check(move || {

@@ -11,7 +11,7 @@ use catga_runtime::Node;
 
 use super::drain_gate::{DrainGate, close_connections};
 use super::errors::styled;
-use super::merging::{merged, refuse_personal};
+use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
 use super::tenant_field::fill_tenant_fields;
@@ -323,7 +323,7 @@ impl Assembly {
 
     /// Serves the axum routes of the program.
     fn of_program(&self, router: Router, audience: Audience) -> Router {
-        let router = router.layer(from_fn(refuse_personal)).layer(from_fn(side_effects::watch));
+        let router = router.layer(from_fn(side_effects::watch));
         let mut router = router.layer(extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {
             router = router.layer(from_fn_with_state(reader, private_for_principals));

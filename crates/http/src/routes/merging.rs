@@ -1,14 +1,8 @@
-use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
 
 use axum::Router;
-use axum::extract::Request;
-use axum::response::Response;
-use catga_core::Decryption;
 
 use crate::RoutesError;
-use crate::base::middleware::Next;
 
 /// Merges routers of which some come from the program.
 ///
@@ -25,10 +19,4 @@ pub(crate) fn merged(routers: Vec<Router>) -> Result<Router, RoutesError> {
             )])
         })
     })
-}
-
-/// Lets no extractor or handler of the program read a `Personal` from the request: it may be that of any person.
-pub(super) async fn refuse_personal(request: Request, next: Next) -> Response {
-    let mut response = pin!(next.run(request));
-    poll_fn(|cx| Decryption::refuse_unstored_in(|| response.as_mut().poll(cx))).await
 }

@@ -205,7 +205,7 @@ async fn a_merged_route_reads_the_personal_data_of_a_saga_in_any_format() {
 }
 
 #[tokio::test]
-async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
+async fn personal_data_that_a_spawned_task_reads_is_refused() {
     // axum runs a WebSocket in such a task.
     let spawn = async |body: String| {
         let read = async move { serde_json::from_str::<Refer>(&body).is_ok() };
@@ -215,16 +215,15 @@ async fn personal_data_that_a_spawned_task_reads_is_a_finding() {
     let node = builder.start().await.expect("it starts");
     let own = Router::new().route("/spawn", axum::routing::post(spawn));
     let router = Routes::new("Ward").merge(own).into_router(node.clone()).expect("routes");
-    let is_found = || node.health().findings.iter().any(|it| it.code == "personal-unverified");
-    admit(&node).await;
-    call(&router, "POST", "/spawn", r#"{"mail":"ann@example.org"}"#).await;
-    assert!(!is_found(), "stored data and a plain value");
-    assert!(text(call(&router, "POST", "/spawn", ENCRYPTED).await).await.contains("true"));
-    assert!(is_found());
+    assert!(text(call(&router, "POST", "/spawn", ENCRYPTED).await).await.contains("false"));
+    // The program can read its own values.
+    assert!(
+        <catga::MessagePack as catga_core::Format>::decode::<Refer>(ENCRYPTED.as_bytes()).is_ok()
+    );
 }
 
 #[tokio::test]
-async fn personal_data_that_a_handler_parses_is_a_finding() {
+async fn personal_data_that_a_handler_parses_is_refused() {
     #[derive(Command, Serialize, Deserialize, utoipa::ToSchema)]
     #[command(name = "file.upload", reply = bool)]
     struct Upload {
@@ -241,8 +240,7 @@ async fn personal_data_that_a_handler_parses_is_a_finding() {
     let routes = Routes::new("").route("/files", post::<Upload>());
     let router = routes.into_router(node.clone()).expect("routes");
     let body = serde_json::json!({ "file": ENCRYPTED }).to_string();
-    assert!(text(call(&router, "POST", "/files", &body).await).await.contains("true"));
-    assert!(node.health().findings.iter().any(|it| it.code == "personal-unverified"));
+    assert!(text(call(&router, "POST", "/files", &body).await).await.contains("false"));
 }
 
 /// Its number stands for the title of a note.

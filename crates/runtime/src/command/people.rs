@@ -8,15 +8,12 @@
 //! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
 //! 3. [`id_types`] and [`id_tenants`] report an id that two different people may share by accident.
 //! 4. [`comparing_cipher`] reports renamed fields within personal data.
-//! 5. [`unknown_reads`] counts the `Personal` values that the program deserializes outside of any call, such as from a
-//!    WebSocket. A client could pass in another person's data that way.
 
 mod blind_index;
 pub(crate) mod comparing_cipher;
 pub(crate) mod id_tenants;
 pub(crate) mod id_types;
 pub(crate) mod keys;
-pub(super) mod unknown_reads;
 
 use std::sync::Arc;
 

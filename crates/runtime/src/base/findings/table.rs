@@ -257,10 +257,6 @@ findings! {
         /// Ids of two types have one number, or two tenants use one id, and so they are [one
         /// person](../reference/personal-data-rules.md#ids-of-people).
         PersonIdShared = "person-id-shared" (between), Day, "Two people share an id";
-        /// An inbox or the program's own code has read an encrypted
-        /// [`Personal`](../reference/personal-data-rules.md#values-from-outside), which may be that of any person. For
-        /// the program's code, it lasts until a restart.
-        PersonalUnverified = "personal-unverified" (inbox), Day, "Personal data was read without a check";
         /// A stream, an index, a singleton or the like exists on each shard, and the program has not
         /// [declared](../guide/shards.md#what-belongs-where) where it belongs. The message has the declaration to write.
         PlacementUndeclared = "placement-undeclared" (pub kind, name), Process, "The shards lack a declaration";

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 
 use catga_core::{
-    Answer, Context, CurrentCall, Decryption, Envelope, Failure, HandlerScope, ReadLevel, Request,
-    Slot,
+    Answer, Context, CurrentCall, Envelope, Failure, HandlerScope, ReadLevel, Request, Slot,
 };
 
 use super::limited::{self, is_limited, is_plain};
@@ -146,10 +145,9 @@ impl<M: Request> Future for CallFuture<'_, M> {
             Some(message) => {
                 let envelope = inherit(this.envelope.take());
                 *this.current = current_call(this.node, &envelope.context);
-                let start = || this.node.start(message, Some(envelope), this.slot, cx);
-                this.current.enter(|| Decryption::count_in(start))
+                this.current.enter(|| this.node.start(message, Some(envelope), this.slot, cx))
             }
-            None => this.current.enter(|| Decryption::count_in(|| poll_slot(this.slot, cx))),
+            None => this.current.enter(|| poll_slot(this.slot, cx)),
         };
         catga_core::count_call::<M>(is_first_poll, &polled);
         if let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled {

@@ -58,7 +58,7 @@ use catga_broker::{BrokerMessage, Consumer, Source};
 use catga_core::{Command, Retry, SendPolicy, StreamName};
 
 use self::intake::RunIntake;
-use self::mapping::{CommandMapping, PersonalTrust};
+use self::mapping::CommandMapping;
 use super::MapError;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
@@ -90,7 +90,7 @@ pub struct Inbox {
     mappings: Vec<CommandMapping>,
     /// True if a message that maps to no command is skipped, instead of becoming a dead letter.
     ignores_others: bool,
-    personal_trust: PersonalTrust,
+    trusts_personal: bool,
     /// True if the id of each message is recorded as an idempotency key.
     deduplicates: bool,
     allows_missing_ids: bool,
@@ -126,7 +126,7 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
-            personal_trust: PersonalTrust::Undecided,
+            trusts_personal: false,
             // Always deduplicate a queue: it has no offsets, so only the id reveals a redelivery.
             deduplicates: is_queue,
             allows_missing_ids: false,
@@ -205,19 +205,13 @@ impl Inbox {
         Self { allows_missing_ids: true, ..self }
     }
 
-    /// Makes a dead letter of each message with an encrypted [`Personal`](catga_core::Personal).
-    ///
-    /// Use this if anything other than an outbox of this cluster writes to the source. Such a producer could send the
-    /// encrypted data of any person, and a response would decrypt it.
-    pub fn refuse_personal(self) -> Self {
-        Self { personal_trust: PersonalTrust::Refused, ..self }
-    }
-
     /// Declares that only an outbox of this cluster writes to the source, so that its messages may have an encrypted
-    /// [`Personal`](catga_core::Personal). By default the inbox accepts such a message too, but the node's health then
-    /// has the finding `personal-unverified`.
+    /// [`Personal`](catga_core::Personal).
+    ///
+    /// By default such a message becomes a dead letter. Another producer could send the encrypted data of any person,
+    /// and a response would decrypt it.
     pub fn trust_personal(self) -> Self {
-        Self { personal_trust: PersonalTrust::Trusted, ..self }
+        Self { trusts_personal: true, ..self }
     }
 
     /// Sets the principal of the inbox's commands. By default they have none, since message headers are not trusted. A

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use catga::http::Routes;
 use catga::prelude::*;
 use catga::{Builder, Personal, RootKeys, Tag};
 use catga_tests::TestCluster;
@@ -122,27 +121,6 @@ fn renamed_field_in_personal_data_is_a_finding() {
         node.people().decrypt(&renamed).await.expect("decrypted");
         assert_eq!(findings(&node), ["field-in-doubt"]);
     });
-}
-
-#[tokio::test]
-async fn unverified_personal_data_is_a_finding_only_in_the_runtime_that_reads_it() {
-    fn read() {
-        serde_json::from_str::<Personal<String>>(r#""encrypted 00 ann""#).expect("read");
-    }
-    let node = Catga::builder().start().await.expect("it starts");
-    let _router = Routes::new("Guests").into_router(node.clone()).expect("routes");
-    old::node().start().await.expect("it starts");
-    assert_eq!(findings(&node), [""; 0], "a node tries its types on made-up values");
-    let other_test = std::thread::spawn(|| {
-        catga_testkit::run(4, async |host| {
-            Catga::builder().host(host).start().await.expect("it starts");
-            read();
-        });
-    });
-    other_test.join().expect("it ends");
-    assert_eq!(findings(&node), [""; 0]);
-    read();
-    assert_eq!(findings(&node), ["personal-unverified"]);
 }
 
 #[derive(Command, Serialize, Deserialize)]

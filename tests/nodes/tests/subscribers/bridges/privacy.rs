@@ -125,24 +125,19 @@ impl Clinic {
 fn only_a_trusted_producer_can_send_personal_data() {
     catga_testkit::run(3, async |host| {
         let broker = MemoryBroker::new();
-        let queues = [IN, "trusted", "undecided"].map(|name| broker.queue(name));
+        let queues = [IN, "trusted"].map(|name| broker.queue(name));
         for queue in &queues {
             queue.push(message("1", &json!({ "mail": { "person": "ann", "encrypted": "00" } })));
         }
         let inbox = |name| Inbox::new(name, broker.queue(name)).command::<Refer>();
-        let builder =
-            Catga::builder().host(host).service(|_| Clinic).take(inbox(IN).refuse_personal());
+        let builder = Catga::builder().host(host).service(|_| Clinic).take(inbox(IN));
         let builder = builder.take(inbox("trusted").trust_personal());
-        let node = builder.take(inbox("undecided")).start().await.expect("starts");
+        let node = builder.start().await.expect("starts");
         let letters = wait_until_letters(&node, IN, 1).await;
         assert!(letters[0].error.contains("tx.person"), "{letters:?}");
         let are_taken = async || queues.iter().all(|queue| queue.messages().is_empty());
         wait_until(&node, "they are taken", are_taken).await;
         node.host().sleep(Duration::from_secs(2)).await;
         assert_eq!(node.dead_letters("trusted").await, Ok(Vec::new()));
-        assert_eq!(node.dead_letters("undecided").await, Ok(Vec::new()));
-        let findings = node.health().findings;
-        let unverified = findings.iter().filter(|it| it.code == "personal-unverified");
-        assert_eq!(unverified.map(|it| &it.parameters["inbox"]).collect::<Vec<_>>(), ["undecided"]);
     });
 }

@@ -234,7 +234,7 @@ impl Intake<'_> {
     ) -> Result<Option<EncodedCommand>, String> {
         // Tell the supervisor about the attempt first: a mapping is the program's code, and may crash the process.
         match arrival.work.begin(arrival.supervised_item("map", message)) {
-            Ok(_attempt) => self.target.inbox.command_of(&self.handlers.commands.node, message),
+            Ok(_attempt) => self.target.inbox.command_of(message),
             Err(crashed) => Err(crashed.to_string()),
         }
     }

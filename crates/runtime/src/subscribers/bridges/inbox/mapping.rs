@@ -13,8 +13,6 @@ use catga_core::{
 };
 
 use super::Inbox;
-use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::base::message_type::MessageType;
 use crate::subscribers::bridges::MapError;
 use crate::subscribers::bridges::cloud_event::{self, type_of};
@@ -52,19 +50,8 @@ enum MappingKind {
 }
 
 /// Reads the command of a message, and encodes it. Returns `None` if the message is not for this mapping.
-type MapMessage = dyn Fn(&Inbox, &NodeContext, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError>
-    + Send
-    + Sync;
-
-/// What an inbox does with a message that has encrypted personal data.
-pub(super) enum PersonalTrust {
-    /// The program has not chosen. The message is accepted, and the node's health gets a finding.
-    Undecided,
-    /// The message is accepted.
-    Trusted,
-    /// The message becomes a dead letter.
-    Refused,
-}
+type MapMessage =
+    dyn Fn(&Inbox, &BrokerMessage) -> Result<Option<EncodedCommand>, MapError> + Send + Sync;
 
 impl CommandMapping {
     /// The mapping that decodes the JSON body of each message whose type is the name of `C`.
@@ -83,8 +70,8 @@ impl CommandMapping {
         kind: MappingKind,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        let map_and_encode = move |inbox: &Inbox, node: &NodeContext, message: &BrokerMessage| {
-            let command = inbox.guard_personal(node, || map(message))?;
+        let map_and_encode = move |inbox: &Inbox, message: &BrokerMessage| {
+            let command = inbox.guard_personal(|| map(message))?;
             command.as_ref().map(encode).transpose()
         };
         Self {
@@ -105,10 +92,9 @@ impl CommandMapping {
     fn apply(
         &self,
         inbox: &Inbox,
-        node: &NodeContext,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
-        let mapped = catch_unwind(AssertUnwindSafe(|| (self.map)(inbox, node, message)))
+        let mapped = catch_unwind(AssertUnwindSafe(|| (self.map)(inbox, message)))
             .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_message(&*panic)).into()));
 
         mapped.map_err(|error| {
@@ -128,7 +114,6 @@ impl Inbox {
     /// dead letter of the message.
     pub(super) fn command_of(
         &self,
-        node: &NodeContext,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
         // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
@@ -156,7 +141,7 @@ impl Inbox {
                 MappingKind::ByType => continue,
                 MappingKind::Custom => message,
             };
-            if let Some(command) = mapping.apply(self, node, input)? {
+            if let Some(command) = mapping.apply(self, input)? {
                 return Ok(Some(command));
             }
         }
@@ -171,24 +156,13 @@ impl Inbox {
         })
     }
 
-    /// Calls `map`, and applies the inbox's [`PersonalTrust`] to any encrypted personal data that `map` deserializes.
-    fn guard_personal<R>(&self, node: &NodeContext, map: impl FnOnce() -> R) -> R {
-        if matches!(self.personal_trust, PersonalTrust::Refused) {
-            return Decryption::refuse_in(map);
+    /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.
+    fn guard_personal<R>(&self, map: impl FnOnce() -> R) -> R {
+        if self.trusts_personal {
+            Decryption::allow_stored_in(map)
+        } else {
+            Decryption::refuse_in(map)
         }
-
-        let (mapped, has_personal) = Decryption::watch_in(map);
-        if has_personal && matches!(self.personal_trust, PersonalTrust::Undecided) {
-            let message = format!(
-                "inbox `{}` has accepted an encrypted `Personal`, and a producer could send the data of any person; \
-                 call `Inbox::trust_personal` if only your own outbox writes to its source, and else \
-                 `Inbox::refuse_personal`",
-                self.name
-            );
-            let finding = FindingCode::PersonalUnverified.finding(message);
-            node.findings.warn(finding.with("inbox", self.name));
-        }
-        mapped
     }
 
     /// The key for the saga that the command of `message` may begin; `None` if the saga gets a generated key.

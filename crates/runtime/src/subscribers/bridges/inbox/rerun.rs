@@ -42,8 +42,7 @@ impl DeadLetterRerun<'_> {
                 // Read CloudEvents attributes from headers whose prefix is meant for another kind of broker. The
                 // message may have been stored without those attributes.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
-                let mapped =
-                    inbox.command_of(&commands.node, &message).map_err(WorkError::plain)?;
+                let mapped = inbox.command_of(&message).map_err(WorkError::plain)?;
 
                 // If this release ignores the message, only `writes` are committed, below.
                 if let Some(command) = mapped {
