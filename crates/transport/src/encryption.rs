@@ -7,7 +7,7 @@
 //!
 //! TLS begins after the proofs. Before them, the key would let any client test its guesses of the secret.
 
-use std::fmt;
+use std::io;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -50,10 +50,7 @@ impl LinkKey {
         framed: FramedStream,
         side: ConnectionSide,
     ) -> Result<FramedStream, HandshakeError> {
-        let failed = |why: &dyn fmt::Display| {
-            HandshakeError::Failed(format!("cannot encrypt the connection: {why}"))
-        };
-        let (client, server) = self.configs().map_err(|error| failed(&error))?;
+        let (client, server) = self.configs().map_err(io::Error::other).map_err(failed)?;
         let stream = buffered(framed.into_connection());
         let encrypted = match side {
             ConnectionSide::Dialler => {
@@ -64,7 +61,7 @@ impl LinkKey {
                 TlsAcceptor::from(Arc::new(server)).accept(stream).await.map(Connection::new)
             }
         };
-        Ok(FramedStream::new(encrypted.map_err(|error| failed(&error))?, BytesMut::new()))
+        Ok(FramedStream::new(encrypted.map_err(failed)?, BytesMut::new()))
     }
 
     fn configs(&self) -> Result<(ClientConfig, ServerConfig), Error> {
@@ -92,6 +89,16 @@ impl LinkKey {
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         Ok((client, server))
+    }
+}
+
+/// An error of TLS is logged as a rejection. After valid proofs, it means that something on the way changes the stream.
+fn failed(error: io::Error) -> HandshakeError {
+    let why = format!("cannot encrypt the connection: {error}");
+    if error.get_ref().is_some_and(|cause| cause.is::<Error>()) {
+        HandshakeError::Rejected(why)
+    } else {
+        HandshakeError::Failed(why)
     }
 }
 

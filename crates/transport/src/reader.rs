@@ -1,3 +1,4 @@
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use bytes::{Buf, BytesMut};
@@ -105,7 +106,12 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if self.buffer.capacity() - self.buffer.len() < READ_BYTES / 4 {
             self.buffer.reserve(READ_BYTES);
         }
-        match self.source.read_buf(&mut self.buffer).await {
+        let read = match self.source.read_buf(&mut self.buffer).await {
+            // How TLS reports a peer that has crashed. Frames have their lengths, so they show any truncation.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
+            read => read,
+        };
+        match read {
             Ok(0) if self.buffer.is_empty() => Err(ReadError::Ended),
             Ok(0) => Err(ReadError::Truncated),
             Ok(bytes) => {
