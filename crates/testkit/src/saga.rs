@@ -238,7 +238,7 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         let builder = self.other_services.iter().fold(builder, |builder, add| add(builder));
         let saga = scenario.start(builder).await?;
         injector.attach(saga.clone());
-        let command: C = C::Format::decode(&self.payload)
+        let command: C = C::Format::decode_stored(&self.payload)
             .map_err(|error| format!("the command cannot be decoded: {error}"))?;
         let first_answer = saga.node.send(command).context(scenario.context()).await;
         let events = scenario.finish(&saga, injector).await;

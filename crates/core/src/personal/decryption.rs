@@ -20,7 +20,7 @@ enum Origin {
     Stored,
     /// Refused, even if a format of Catga decodes it.
     Outside,
-    /// From outside, and accepted.
+    /// A line of an import, which an operator has sent. Accepted, and noted.
     Watched,
     /// The same, after a value was read.
     Seen,

@@ -86,8 +86,8 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
         if decryption::is_refused() {
             return Err(de::Error::custom(
                 "a caller or a producer cannot send a `Personal`; the service must take the plain value, and \
-                 encrypt it with `tx.person`. Read a value that the program has stored itself with \
-                 `catga::MessagePack::decode`, and let an inbox of your own outbox `trust_personal`",
+                 encrypt it with `tx.person`. Only if the program has written these bytes itself, read them with \
+                 `catga::MessagePack::decode`, or let their inbox `trust_personal`",
             ));
         }
         deserializer.deserialize_any(Read(PhantomData)).inspect(|_| decryption::note_read())

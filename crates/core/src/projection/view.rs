@@ -187,7 +187,7 @@ impl<P: Projection> ViewCell<P> {
     /// # Errors
     /// When the bytes cannot be decoded.
     pub fn restored(offset: Offset, bytes: &[u8]) -> Result<Option<Self>, DecodeError> {
-        let restored = P::restore(bytes)?;
+        let restored = restore_stored::<P>(bytes)?;
         Ok(restored.map(|state| Self { offset: AtomicU64::new(offset.0), ..Self::new(state) }))
     }
 
@@ -234,7 +234,7 @@ impl<P: Projection> ViewCell<P> {
         }
         let Some(bytes) = state.save()? else { return Ok(None) };
         let is_faithful = P::DEBUG_DIGEST.is_none_or(|digest| {
-            matches!(P::restore(&bytes), Ok(Some(copy)) if digest(&copy) == digest(&*state))
+            matches!(restore_stored::<P>(&bytes), Ok(Some(copy)) if digest(&copy) == digest(&*state))
         });
         Ok(Some((self.offset(), bytes, is_faithful)))
     }
@@ -252,7 +252,7 @@ impl<P: Projection> ViewCell<P> {
     /// # Errors
     /// When the bytes cannot be decoded. The state is then unchanged.
     pub fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
-        let Some(restored) = P::restore(bytes)? else { return Ok(false) };
+        let Some(restored) = restore_stored::<P>(bytes)? else { return Ok(false) };
         let mut state = self.state.write();
         *state = restored;
         self.offset.store(offset.0, Ordering::Release);
@@ -308,6 +308,11 @@ impl Quarantined {
             ),
         )
     }
+}
+
+/// A checkpoint may have personal data, whatever format a hand-written `restore` reads.
+fn restore_stored<P: Projection>(bytes: &[u8]) -> Result<Option<P>, DecodeError> {
+    crate::Decryption::allow_stored_in(|| P::restore(bytes))
 }
 
 #[cfg(test)]

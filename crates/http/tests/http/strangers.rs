@@ -46,7 +46,8 @@ struct Clinic;
 impl Clinic {
     async fn refer(&self, cmd: Refer) -> Answer<()> {
         let stored = serde_json::to_string(&cmd).expect("JSON");
-        serde_json::from_str::<Refer>(&stored).expect("a handler reads its own data");
+        <catga::MessagePack as catga_core::Format>::decode::<Refer>(stored.as_bytes())
+            .expect("a handler reads its own data");
         Ok(())
     }
 }
@@ -66,7 +67,6 @@ async fn a_caller_cannot_send_personal_data() {
         assert_eq!(got.status(), 400, "{path} {body}");
         assert!(text(got).await.contains("tx.person"));
     }
-    assert!(serde_json::from_str::<Refer>(stolen).is_ok(), "the program still reads it");
 }
 
 #[tokio::test]

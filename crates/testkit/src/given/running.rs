@@ -212,7 +212,7 @@ pub(crate) fn encoded<M: Message, T: Wire>(value: &T, what: &str) -> Vec<u8> {
 
 /// Encodes and decodes `value`, as between two nodes.
 fn round_trip<M: Message, T: Wire>(value: &T, what: &str) -> T {
-    match M::Format::decode(&encoded::<M, T>(value, what)) {
+    match M::Format::decode_stored(&encoded::<M, T>(value, what)) {
         Ok(value) => value,
         Err(error) => panic!("`{}`: {what} cannot be decoded: {error}", M::NAME),
     }

@@ -79,7 +79,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
                 self.recorded()
             );
         };
-        match <X::Format as catga_core::Format>::decode(&event.payload) {
+        match <X::Format as catga_core::Format>::decode_stored(&event.payload) {
             Ok(event) => event,
             Err(error) => panic!("the recorded `{}` cannot be decoded: {error}", X::NAME),
         }

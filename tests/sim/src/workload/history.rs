@@ -161,7 +161,8 @@ impl History {
 /// Returns `None` for an event of Catga itself.
 fn decode(event: &NewEvent) -> Option<Happened> {
     fn payload<E: DeserializeOwned>(event: &NewEvent) -> E {
-        rmp_serde::from_slice(&event.payload).expect("an event has the schema of its name")
+        <catga::MessagePack as catga_core::Format>::decode(&event.payload)
+            .expect("an event has the schema of its name")
     }
     Some(match (&*event.name, event.schema) {
         (Changed::NAME, _) => Happened::Changed(payload(event)),

@@ -87,9 +87,7 @@ impl Probe {
             seen.rust = rust.strip_suffix('>').unwrap_or(rust);
         }
         let is_buffered = seen.rust.starts_with("serde") && seen.rust.contains("::Content");
-        // It is read encrypted, and written as its value.
-        let is_personal = seen.rust.starts_with("catga_core::personal::Personal<");
-        (!is_buffered && !is_personal).then_some(seen)
+        (!is_buffered).then_some(seen)
     }
 
     /// The required fields of the struct at `path`, up to the first one for which no value can be made up.
