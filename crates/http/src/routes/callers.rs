@@ -8,7 +8,7 @@ use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
 use catga_runtime::{APPLICATION_PREFIX, FindingStore, Node};
 
 use super::{RouteSettings, Routes};
-use crate::auth::access::{APPLICATION_GRANT, Access, Audience, NEEDS_CALLERS, Policy};
+use crate::auth::access::{APPLICATION_GRANT, Access, Audience, NEEDS_CALLERS};
 use crate::auth::callers;
 use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
@@ -85,29 +85,20 @@ impl Routes {
         self
     }
 
-    /// The error if a server at `ip` would open a route to other machines, and nothing says that it should.
+    /// The error if a server at `ip` would be open to other machines, and nothing says that it should.
     pub(crate) fn exposure_fault(&self, ip: IpAddr, http: &HttpSettings) -> Option<String> {
-        let is_public = self.access.is_public || http.public.or_built_in().unwrap_or(false);
-        if ip.to_canonical().is_loopback() || is_public || self.has_callers() {
+        if ip.to_canonical().is_loopback() || self.has_callers() || self.access.is_public {
             return None;
         }
-        let of_messages = self.policies().map(Policy::audience);
-        let mut audiences = of_messages.chain(self.fallback.iter().map(|(_, audience)| *audience));
-        let needs_callers =
-            !self.others.is_empty() || audiences.any(|audience| audience == Audience::Callers);
-        needs_callers.then(|| {
-            format!(
+        match http.public.or_built_in() {
+            Ok(true) => None,
+            Ok(false) => Some(format!(
                 "the server would listen on {ip} and authenticates no callers, so every client that reaches it could \
                  use every route; add `Routes::callers`, or set `http.tokens` or `http.api_keys`. If that is meant, or \
                  a proxy or a layer authenticates, add `Routes::public`, or set HTTP_PUBLIC=true"
-            )
-        })
-    }
-
-    /// The access rules of the routes of messages and events.
-    fn policies(&self) -> impl Iterator<Item = &Policy> {
-        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
-        of_messages.chain(self.events.iter().map(|events| &events.policy))
+            )),
+            Err(error) => Some(error.to_string()),
+        }
     }
 
     /// Declares that no two tenants have a caller with the same id, so that [`caller_is`](crate::Route::caller_is)
@@ -202,7 +193,9 @@ impl Routes {
 
     /// The error if a route or an operator needs a grant, and the program has not said where a token has its grants.
     pub(super) fn grant_claims_fault(&self, operator_grant: Option<&String>) -> Option<String> {
-        let of_routes = self.policies().flat_map(|policy| &policy.grants).chain(operator_grant);
+        let of_messages = self.routes.iter().map(|route| &route.operation.policy);
+        let policies = of_messages.chain(self.events.iter().map(|events| &events.policy));
+        let of_routes = policies.flat_map(|policy| &policy.grants).chain(operator_grant);
         let of_exports = self.exports.map(|_| APPLICATION_GRANT);
         let grant = of_routes.map(String::as_str).chain(of_exports).next()?;
         callers::lacks_grant_claims(&self.access.callers).then(|| {

@@ -330,7 +330,7 @@ async fn beyond_loopback_a_server_needs_callers_or_public_routes() {
     let none = || Routes::new("Store");
     let me = || none().route("/me", catga_http::get::<crate::store::WhoAmI>());
     let own = axum::Router::new().route("/report", axum::routing::get("all orders"));
-    for open in [me(), me().principal(|_| None), none().merge(own)] {
+    for open in [me(), me().principal(|_| None), none().merge(own), none()] {
         let error = run("", open).await.expect_err("each client could call").to_string();
         assert!(error.contains("add `Routes::public`, or set HTTP_PUBLIC=true"), "{error}");
     }
@@ -338,7 +338,6 @@ async fn beyond_loopback_a_server_needs_callers_or_public_routes() {
         ("", me().public()),
         ("http.public = true", me()),
         ("", me().callers(crate::store::by_header)),
-        ("", none()),
     ] {
         run(settings, routes).await.expect("it serves");
     }

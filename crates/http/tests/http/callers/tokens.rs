@@ -319,7 +319,7 @@ fn an_issuer_on_another_machine_may_use_plain_http_if_a_setting_allows_it() {
             .route("/.well-known/openid-configuration", axum::routing::get(metadata))
             .route("/keys", axum::routing::get(Json(key_set(&[1]))));
         let issuer = start("login", "").await;
-        let server = Server::new(issuer.clone(), Routes::new("").merge_open(documents));
+        let server = Server::new(issuer.clone(), Routes::new("").public().merge(documents));
         let server = server.listen(std::net::SocketAddr::from(([0; 4], 8080)));
         tokio::spawn(server.drain_on(std::future::pending()).run());
         WAIT.until("the issuer serves", || issuer.endpoint().is_some()).await;
