@@ -33,6 +33,8 @@ pub struct SkippingHost {
     real: Arc<dyn Host>,
     skipped: watch::Sender<Duration>,
     has_real_costs: bool,
+    /// By how much the wall clock differs from the real one, apart from skips.
+    wall_shift_ms: i64,
 }
 
 impl SkippingHost {
@@ -42,7 +44,7 @@ impl SkippingHost {
     /// Outside a tokio runtime.
     pub fn current() -> Self {
         let (real, skipped) = (Arc::new(TokioHost::current()), watch::Sender::default());
-        Self { real, skipped, has_real_costs: false }
+        Self { real, skipped, has_real_costs: false, wall_shift_ms: 0 }
     }
 
     /// Keeps the performance of the real host, for benchmarks. A node gets the same threads with the same priorities,
@@ -50,6 +52,14 @@ impl SkippingHost {
     #[must_use]
     pub fn with_real_costs(self) -> Self {
         Self { has_real_costs: true, ..self }
+    }
+
+    /// Sets the wall clock to `wall_ms`, from which it runs on. A test of stored data then does not depend on today's
+    /// date, although jobs and keys expire.
+    #[must_use]
+    pub fn starting_at(self, wall_ms: u64) -> Self {
+        let wall_shift_ms = wall_ms as i64 - self.real.wall_ms() as i64;
+        Self { wall_shift_ms, ..self }
     }
 
     /// Advances the clocks by `time`. A command in flight may miss its deadline.
@@ -84,7 +94,8 @@ impl Host for SkippingHost {
     }
 
     fn wall_ms(&self) -> u64 {
-        self.real.wall_ms() + self.skipped.borrow().as_millis() as u64
+        self.real.wall_ms().saturating_add_signed(self.wall_shift_ms)
+            + self.skipped.borrow().as_millis() as u64
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use catga::DataDir;
 use catga::applications::LostBy;
 use catga::tools::{Which, restore};
-use catga_host::TokioHost;
-use catga_testkit::Wait;
+use catga_host::{Host, TokioHost};
+use catga_testkit::{SkippingHost, Wait};
 use catga_tests::copy_dir;
 
 use crate::fixture::*;
@@ -24,17 +24,37 @@ const FLOW: Function = |saga| {
     })
 };
 
+/// Shortly after `hand-over` and `lost-jobs` were written. Their jobs and receipts expire a week later.
+const HAND_OVER_MS: u64 = 1_798_576_200_000;
+const LOST_JOBS_MS: u64 = 1_799_120_700_000;
+
+fn payments(calls: &MemoryCalls) -> catga::Builder {
+    Catga::builder().service(|_| Payments(Arc::default())).export(export(calls))
+}
+
+fn data(dir: &Path, application: &str) -> DataDir {
+    DataDir::new(dir.join(application)).segment_bytes(4096)
+}
+
 async fn start_payments(dir: &Path, calls: &MemoryCalls) -> Node {
-    let data = DataDir::new(dir.join("payments")).segment_bytes(4096);
-    let payments = Catga::builder().service(|_| Payments(Arc::default())).export(export(calls));
-    payments.data_dir(data).start().await.expect("it starts")
+    payments(calls).data_dir(data(dir, "payments")).start().await.expect("it starts")
 }
 
 async fn start(dir: &Path, calls: &MemoryCalls) -> [Node; 2] {
-    let data = DataDir::new(dir.join("orders")).segment_bytes(4096);
-    let payments = start_payments(dir, calls).await;
-    let orders = orders(FLOW, import(calls, "orders").events::<(Charged,)>());
-    [orders.data_dir(data).start().await.expect("it starts"), payments]
+    start_on(Arc::new(TokioHost::current()), dir, calls).await
+}
+
+/// As `start`, with the wall clock at `wall_ms`.
+async fn start_at(wall_ms: u64, dir: &Path) -> [Node; 2] {
+    let host = SkippingHost::current().starting_at(wall_ms);
+    start_on(Arc::new(host), dir, &MemoryCalls::new()).await
+}
+
+async fn start_on(host: Arc<dyn Host>, dir: &Path, calls: &MemoryCalls) -> [Node; 2] {
+    let payments = payments(calls).host(host.clone()).data_dir(data(dir, "payments"));
+    let payments = payments.start().await.expect("it starts");
+    let orders = orders(FLOW, import(calls, "orders").events::<(Charged,)>()).host(host);
+    [orders.data_dir(data(dir, "orders")).start().await.expect("it starts"), payments]
 }
 
 async fn wait_for(node: &Node, cents: &[i64]) {
@@ -76,14 +96,13 @@ async fn stored_jobs_get_their_recorded_answers_and_the_copy_goes_on() {
 }
 
 async fn write_hand_over(dir: &Path) {
-    let data = || DataDir::new(dir.join("orders")).segment_bytes(4096);
     let monolith = Catga::builder().service(|it| Orders(FLOW, it.client()));
-    let monolith = monolith.service(|_| Payments(Arc::default())).data_dir(data());
+    let monolith = monolith.service(|_| Payments(Arc::default())).data_dir(data(dir, "orders"));
     let monolith = monolith.start().await.expect("it starts");
     assert!(monolith.send(Transfer(3)).key("t").deadline(SECOND).await.is_err());
     monolith.shutdown().await;
     let orders = orders(FLOW, import(&MemoryCalls::new(), "orders").events::<(Charged,)>());
-    let orders = orders.data_dir(data()).start().await.expect("it starts");
+    let orders = orders.data_dir(data(dir, "orders")).start().await.expect("it starts");
     orders.send(Transact::SendCharge(4)).await.expect("recorded");
     orders.import("payments").hand_over(dir.join("backups"), &[]).await.expect("handed over");
     orders.shutdown().await;
@@ -101,7 +120,7 @@ async fn a_stored_hand_over_is_completed() {
     restore(dir.join("backups"), Which::Latest, dir.join("payments"), "node1")
         .await
         .expect("restored");
-    let [orders, payments] = start(dir, &MemoryCalls::new()).await;
+    let [orders, payments] = start_at(HAND_OVER_MS, dir).await;
     payments.resume_restored().await.expect("resumed");
     assert!(payments.send(Transfer(3)).key("t").deadline(MINUTE).await.is_ok());
     wait_for(&orders, &[7, 4]).await;
@@ -185,7 +204,7 @@ async fn stored_lost_jobs_and_receipts_are_listed() {
     }
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/lost-jobs"), dir.path());
-    let [orders, payments] = start(dir.path(), &MemoryCalls::new()).await;
+    let [orders, payments] = start_at(LOST_JOBS_MS, dir.path()).await;
     let lost = orders.import("payments").lost().await.expect("listed");
     let jobs: Vec<_> = lost.jobs.iter().map(|job| (job.lost_by, job.command.as_deref())).collect();
     assert_eq!(jobs, [(LostBy::Callee, Some("pay.charge")), (LostBy::Caller, Some("pay.charge"))]);
