@@ -55,7 +55,7 @@ impl SkippingHost {
     }
 
     /// Sets the wall clock to `wall_ms`, from which it runs on. A test of stored data then does not depend on today's
-    /// date, although jobs and keys expire.
+    /// date, although jobs expire.
     #[must_use]
     pub fn starting_at(self, wall_ms: u64) -> Self {
         let wall_shift_ms = wall_ms as i64 - self.real.wall_ms() as i64;

@@ -24,8 +24,10 @@ const FLOW: Function = |saga| {
     })
 };
 
-/// Shortly after `hand-over` and `lost-jobs` were written. Their jobs and receipts expire a week later.
+/// Shortly after `hand-over` was written. Its job expires a week later.
 const HAND_OVER_MS: u64 = 1_798_576_200_000;
+
+/// Shortly after `lost-jobs` was written. The callee's record of a lost job lasts 90 days.
 const LOST_JOBS_MS: u64 = 1_799_120_700_000;
 
 fn payments(calls: &MemoryCalls) -> catga::Builder {
