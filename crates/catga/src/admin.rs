@@ -1,8 +1,8 @@
 //! Operator actions on a running [`Node`](crate::Node): membership changes, backups, erasure of people, and management
-//! of dead letters, sagas and sends.
+//! of dead letters, sagas, sends and tenants.
 
 pub use catga_runtime::{
-    Backup, BackupError, Backups, ClusterChanges, ClusterView, DeadLetter, Letter, LetterGroup,
-    LetterKind, Letters, Listing, MembershipChange, MembershipError, Pausable, Pause, Pauses,
-    People, SagaAnswer, SagaHandle, Sagas, Sends,
+    Backup, BackupError, Backups, ClearedTenant, ClusterChanges, ClusterView, DeadLetter, Letter,
+    LetterGroup, LetterKind, Letters, Listing, MembershipChange, MembershipError, Pausable, Pause,
+    Pauses, People, SagaAnswer, SagaHandle, Sagas, Sends, TenantStreams, Tenants,
 };

@@ -12,6 +12,7 @@ use crate::Private;
 /// leaves such a message at its source, and waits.
 ///
 /// A retry that differs only in its password gets the first answer. So a handler that checks a password takes no `Tx`.
+/// With a `Tx`, each call with a password is refused, unless the command replies `()` or has the option `public_reply`.
 ///
 /// ```
 /// use catga::Password;

@@ -58,6 +58,9 @@ pub struct PersonErased {
     pub person: String,
     /// The reason.
     pub reason: String,
+    /// The tenant of the person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 /// The category of the streams that hold the events about people, such as [`PersonErased`].

@@ -1,8 +1,10 @@
 //! Values that have one owner at a time. Each value has a stream, whose last event names its owner.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-use catga_core::{Answer, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
+use catga_core::{Answer, EventMeta, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
 
 /// A kind of value that must be unique, such as the e-mail addresses of users.
 ///
@@ -34,6 +36,7 @@ use catga_core::{Answer, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
 #[derive(Clone, Copy, Debug)]
 pub struct Unique {
     name: &'static str,
+    owners_are_global: bool,
 }
 
 /// The event by which a [`Unique`] value gets or loses its owner.
@@ -49,12 +52,15 @@ pub struct OwnerChanged {
 #[derive(Clone, Debug, Default)]
 pub struct UniqueValue {
     owner: Option<String>,
+    /// The tenant for which the value was claimed.
+    tenant: Option<Arc<str>>,
 }
 
 #[crate::aggregate(name = "catga.unique", crate = "crate")]
 impl UniqueValue {
-    fn changed(&mut self, event: &OwnerChanged) {
+    fn changed(&mut self, event: &OwnerChanged, meta: &EventMeta) {
         self.owner.clone_from(&event.owner);
+        self.tenant.clone_from(&meta.tenant);
     }
 }
 
@@ -68,7 +74,14 @@ impl Unique {
     /// The values with this name. [Declare](crate::Builder::index) them, and keep the name: an index with
     /// another name is empty, so a node refuses it until the former is declared too.
     pub const fn new(name: &'static str) -> Self {
-        Self { name }
+        Self { name, owners_are_global: false }
+    }
+
+    /// Declares that an owner is the same in all tenants, as a user who is a member of several. Without this, user 1 of
+    /// one tenant and user 1 of another are two owners.
+    #[must_use]
+    pub const fn owners_are_global(self) -> Self {
+        Self { owners_are_global: true, ..self }
     }
 
     /// Makes `owner` the owner of `value`. It records nothing if that is so already.
@@ -85,11 +98,11 @@ impl Unique {
         owner: &(impl StreamKey + Sync + ?Sized),
         taken: E,
     ) -> Answer<(), E> {
-        let claimed = self.claimed(value, owner);
-        match self.stored_owner(tx, value).await.map_err(Failure::Fault)? {
-            None => tx.append(claimed),
-            current if current == claimed.owner => {}
-            Some(_) => return Err(Failure::Domain(taken)),
+        let state = self.state(tx, value).await.map_err(Failure::Fault)?;
+        if state.owner.is_none() {
+            tx.append(self.claimed(value, owner));
+        } else if !self.belongs_to(&state, &stored(owner), tx).map_err(Failure::Fault)? {
+            return Err(Failure::Domain(taken));
         }
         Ok(())
     }
@@ -107,7 +120,8 @@ impl Unique {
         value: &(impl StreamKey + Sync + ?Sized),
         owner: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<(), Fault> {
-        if self.stored_owner(tx, value).await? == Some(stored(owner)) {
+        let state = self.state(tx, value).await?;
+        if self.belongs_to(&state, &stored(owner), tx)? {
             tx.append(self.released(value));
         }
         Ok(())
@@ -118,6 +132,7 @@ impl Unique {
     ///
     /// # Errors
     /// When the stream of the value cannot be read, or the index is [undeclared or renamed](crate::Builder::index).
+    /// `denied` if the transaction has a tenant, and the owner belongs to another.
     ///
     /// # Cancel safety
     /// After dropping the future, the transaction records at most the name of the index.
@@ -126,8 +141,15 @@ impl Unique {
         tx: &mut Tx,
         value: &(impl StreamKey + Sync + ?Sized),
     ) -> Result<Option<String>, Fault> {
-        let owner = self.stored_owner(tx, value).await?;
-        Ok(owner.map(|owner| StreamName::from_stored(format!("/{owner}")).key().into_owned()))
+        let state = self.state(tx, value).await?;
+        if state.owner.is_some() && tx.context().tenant.is_some() && !self.is_of_tenant(&state, tx)
+        {
+            return Err(Fault::denied(format!(
+                "this value of `{}` belongs to another tenant",
+                self.name
+            )));
+        }
+        Ok(state.owner.map(|owner| StreamName::from_stored(format!("/{owner}")).key().into_owned()))
     }
 
     /// The event of [`claim`](Self::claim), for the `given` and `then` of a test.
@@ -144,14 +166,34 @@ impl Unique {
         OwnerChanged { name: self.name.to_owned(), value: stored(value), owner: None }
     }
 
-    async fn stored_owner(
+    fn belongs_to(self, state: &UniqueValue, owner: &str, tx: &Tx) -> Result<bool, Fault> {
+        if state.owner.as_deref() != Some(owner) {
+            return Ok(false);
+        }
+        let is_of_tenant = self.is_of_tenant(state, tx);
+        if !is_of_tenant && tx.context().tenant.is_none() {
+            return Err(Fault::denied(format!(
+                "this value of `{}` belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first, or \
+                 declare the values with `.owners_are_global()`",
+                self.name
+            )));
+        }
+        Ok(is_of_tenant)
+    }
+
+    /// True if the owner can be one of the tenant of `tx`. A value that was claimed without a tenant can be of any.
+    fn is_of_tenant(self, state: &UniqueValue, tx: &Tx) -> bool {
+        self.owners_are_global || state.tenant.is_none() || state.tenant == tx.context().tenant
+    }
+
+    async fn state(
         self,
         tx: &mut Tx,
         value: &(impl StreamKey + Sync + ?Sized),
-    ) -> Result<Option<String>, Fault> {
+    ) -> Result<UniqueValue, Fault> {
         tx.use_index(IndexName::from(self).for_value(value)).await?;
         let state = tx.load::<UniqueValue>(&(self.name, stored(value))).await?;
-        Ok(state.and_then(|state| state.into_state().owner))
+        Ok(state.map(|state| state.into_state()).unwrap_or_default())
     }
 }
 

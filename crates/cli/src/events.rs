@@ -1,5 +1,7 @@
 //! Checks that a program can read a history, and samples its events for tests.
 
+mod tenants;
+
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -18,6 +20,8 @@ use crate::{Done, Output, OutputFormat, Program};
 #[derive(Debug, Subcommand)]
 pub(crate) enum EventsCommand {
     /// Read every event with the types of this program, and list the unreadable events. If any, the exit code is 1.
+    ///
+    /// With tenants, also list the streams and people that have no owner, or that several tenants have used.
     Check {
         /// A data directory that no node uses, or a directory of backups [default: DATA_DIR].
         #[arg(value_name = "DIR|BACKUP_DIR")]
@@ -174,8 +178,11 @@ fn summary_as_json(check: &EventCheck) -> String {
             "unreadable": events.unreadable,
         })
     });
-    let (events, without) = (events.collect::<Value>(), json!(check.without_aggregate));
-    format!("\"events\": {events:#},\n\"withoutAggregate\": {without}")
+    let events = events.collect::<Value>();
+    let without = json!(check.without_aggregate);
+    let tenants = check.tenants.as_ref().map(tenants::as_json);
+    let tenants = tenants.map(|survey| format!(",\n\"tenants\": {survey:#}")).unwrap_or_default();
+    format!("\"events\": {events:#},\n\"withoutAggregate\": {without}{tenants}")
 }
 
 fn summary(check: &EventCheck) -> String {
@@ -187,7 +194,8 @@ fn summary(check: &EventCheck) -> String {
         crate::table::fitted(&table).lines().map(|line| format!("{}\n", line.trim_end())).collect();
     let total = check.total();
     let note = without_aggregate(&check.without_aggregate);
-    format!("{lines}{note}{} events, {} unreadable", total.count, total.unreadable)
+    let tenants = check.tenants.as_ref().map(tenants::as_text).unwrap_or_default();
+    format!("{lines}{note}{tenants}{} events, {} unreadable", total.count, total.unreadable)
 }
 
 fn without_aggregate(categories: &BTreeSet<String>) -> String {

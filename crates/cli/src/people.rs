@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
 use hyper::StatusCode;
 use serde_json::json;
 
@@ -24,6 +25,9 @@ pub(crate) enum PeopleCommand {
         /// The reason, which the journal keeps. It must have no personal data.
         #[arg(long)]
         reason: String,
+        /// The tenant of the person.
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        tenant: Option<String>,
     },
     /// Encrypt the keys of all people with the first root key of the leader.
     Rotate,
@@ -32,9 +36,13 @@ pub(crate) enum PeopleCommand {
 pub(crate) async fn run(command: PeopleCommand, target: &Target) -> Done {
     let (mut api, output) = (target.connect_with(TIMEOUT).await?, target.output);
     match command {
-        PeopleCommand::Erase { person, reason } => {
+        PeopleCommand::Erase { person, reason, tenant } => {
             let (id, reason) = (encoded(&person), encoded(&reason));
-            let call = Call::post(format!("/cluster/people/{id}/erase?reason={reason}"), &());
+            let mut path = format!("/cluster/people/{id}/erase?reason={reason}");
+            if let Some(tenant) = tenant {
+                path += &format!("&tenant={}", encoded(&tenant));
+            }
+            let call = Call::post(path, &());
             api.request(call, StatusCode::NO_CONTENT).await?;
             output.write(&json!({ "erased": person }), || format!("{person} is erased"))
         }

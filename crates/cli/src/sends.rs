@@ -1,7 +1,7 @@
 //! Shows, retries and discards the sends that have not run.
 
-use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
 
 use crate::Done;
 use crate::client::Call;
@@ -19,11 +19,7 @@ pub(crate) enum SendsCommand {
         paging: Paging,
     },
     /// Show a send with its payload.
-    Show {
-        /// Its name, as `list` shows it.
-        #[arg(value_parser = NonEmptyStringValueParser::new())]
-        name: String,
-    },
+    Show(NamedSend),
     /// Pause all sends of a command, also future ones.
     #[command(mut_arg("name", |it| it.value_name("COMMAND").help("The name of the command")))]
     Pause(NewPause),
@@ -31,21 +27,21 @@ pub(crate) enum SendsCommand {
     #[command(mut_arg("name", |it| it.value_name("COMMAND").help("The name of the command")))]
     Resume(Work),
     /// Run one waiting send now instead of later.
-    Run(Work),
+    Run(NamedSend),
     /// Retry a failed send immediately.
     Retry {
-        /// Its name, as `list` shows it.
-        #[arg(value_parser = NonEmptyStringValueParser::new())]
-        name: String,
+        /// The send.
+        #[command(flatten)]
+        send: NamedSend,
         /// Only if it still has this version, as `show` prints it.
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
     },
     /// Remove a send, unless an attempt may be running.
     Discard {
-        /// Its name, as `list` shows it.
-        #[arg(value_parser = NonEmptyStringValueParser::new())]
-        name: String,
+        /// The send.
+        #[command(flatten)]
+        send: NamedSend,
         /// Only if it still has this version, as `show` prints it.
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
@@ -55,10 +51,28 @@ pub(crate) enum SendsCommand {
     },
 }
 
+/// The send that a command names.
+#[derive(Debug, Args)]
+pub(crate) struct NamedSend {
+    /// Its name, as `list` shows it.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// Its tenant. The name is then the one that the program has written.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    tenant: Option<String>,
+}
+
+impl NamedSend {
+    /// Fills the `{name}` of `route`, and adds the tenant to the `parameters` of its query.
+    fn path(&self, route: &str, mut parameters: Vec<String>) -> String {
+        parameters.extend(self.tenant.as_ref().map(|tenant| format!("tenant={}", encoded(tenant))));
+        let path = route.replace("{name}", &encoded(&self.name).to_string());
+        if parameters.is_empty() { path } else { format!("{path}?{}", parameters.join("&")) }
+    }
+}
+
 pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
-    let path = |name: &str| format!("/cluster/sends/{}", encoded(name));
-    let query =
-        |version: Option<u64>| version.map_or_else(String::new, |it| format!("?version={it}"));
+    let query = |version: Option<u64>| Vec::from_iter(version.map(|it| format!("version={it}")));
     match command {
         SendsCommand::List { paging } => {
             let path = format!("/cluster/sends?{}", paging.query());
@@ -66,25 +80,31 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
             target.list(&path, "sends", &columns).await?;
             pauses::list(&["send", "schedule"], target).await
         }
-        SendsCommand::Show { name } => {
+        SendsCommand::Show(send) => {
             let fields = ["name", "command", "payload", "due", "attempts", "lastError", "version"];
-            target.show(&path(&name), &|send| lines_of(send, &fields)).await
+            let path = send.path("/cluster/sends/{name}", Vec::new());
+            target.show(&path, &|send| lines_of(send, &fields)).await
         }
         SendsCommand::Pause(it) => pauses::pause("send", it, target).await,
         SendsCommand::Resume(it) => pauses::resume("send", it, target).await,
-        SendsCommand::Run(it) => pauses::run_now("send", it, target).await,
-        SendsCommand::Retry { name, if_version } => {
-            let call = Call::post(path(&name) + "/retry" + &query(if_version), &());
+        SendsCommand::Run(send) => {
+            let call = Call::post(send.path("/cluster/run/send/{name}", Vec::new()), &());
+            target.change(call, &format!("send {} is due now", send.name)).await
+        }
+        SendsCommand::Retry { send, if_version } => {
+            let call = Call::post(send.path("/cluster/sends/{name}/retry", query(if_version)), &());
+            let name = send.name;
             target.change(call, &format!("send {name} is due now, unless it is paused")).await?;
             pauses::list(&["send", "schedule"], target).await
         }
-        SendsCommand::Discard { name, if_version, force } => {
-            let mut path = path(&name) + &query(if_version);
-            let mut done = format!("send {name} is discarded");
+        SendsCommand::Discard { send, if_version, force } => {
+            let mut parameters = query(if_version);
+            let mut done = format!("send {} is discarded", send.name);
             if force {
-                path += if if_version.is_some() { "&force=true" } else { "?force=true" };
+                parameters.push("force=true".to_owned());
                 done += "; an attempt that was running may still complete";
             }
+            let path = send.path("/cluster/sends/{name}", parameters);
             target.change(Call::delete(path), &done).await
         }
     }

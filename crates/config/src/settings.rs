@@ -75,7 +75,7 @@ sections! {
         r#in: JournalKind = journal().variable("Journal__In"), "The store: `jetstream`, `redis`, `postgres` or `mongodb`";
         cut_log: bool = switch().default("false"), "Whether the leader removes old records from the store";
         checkpoint_in_database: bool = switch().default("false"), "Whether PostgreSQL keeps a checkpoint, and the leader removes the records that it covers";
-        saga_id_salt: u64 = number(0, i64::MAX as u64), "The salt of `saga.id` for new sagas, in place of the journal's; 0 for none";
+        saga_id_salt: u64 = number(0, i64::MAX as u64), "The salt of `saga.id` for new sagas, in place of the journal's secret; 0 for none";
     }
     NatsSettings {
         url: String = connection().variable("Nats__Url").default("nats://localhost:4222"), "The NATS servers";

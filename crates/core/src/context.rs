@@ -6,6 +6,7 @@ mod current_call;
 mod grants;
 mod handler_scope;
 mod job;
+pub mod key_owners;
 mod trace_state;
 mod view_set;
 
@@ -39,10 +40,16 @@ pub struct Context {
     /// The id of the command, for a retry.
     pub message_id: Option<MessageId>,
     /// The idempotency key (`Idempotency-Key`), scoped by its [owner](Self::owner_of_key) and the command.
+    ///
+    /// In the [current](Self::current) context, only a handler without a `Tx` has one. It stands for the caller, the
+    /// command and the caller's key. Pass it to `.key(…)` of a nested command, and a retry runs that only once.
     pub key: Option<Arc<str>>,
+    /// The `key` that the current context had. A call that gets this context does not take that key.
+    #[doc(hidden)]
+    pub key_of_handler: Option<Arc<str>>,
     /// How long the key is remembered, by default a day.
     pub key_retention: Option<Duration>,
-    /// The owner of the key, if that is not the principal. Empty for a key that all callers share.
+    /// The owner of the key, if that is not the principal. Empty for a key of the program.
     #[doc(hidden)]
     pub key_owner: Option<Arc<str>>,
     /// The correlation id that the first caller has set.
@@ -99,26 +106,6 @@ impl Context {
     /// ```
     pub fn attempt(&self) -> u32 {
         self.failed_attempts.saturating_add(1)
-    }
-
-    /// The caller that scopes the idempotency key of this call; none if all callers share the key.
-    ///
-    /// It is the principal, or the [`qualified_principal`](Self::qualified_principal) for a caller that a server has
-    /// authenticated. A call that has inherited its principal has none.
-    pub fn owner_of_key(&self) -> Option<&str> {
-        self.key_owner.as_deref().or(self.principal.as_deref()).filter(|owner| !owner.is_empty())
-    }
-
-    /// The principal with its tenant, such as `7 (acme)`; the principal alone if there is no tenant.
-    ///
-    /// The id of an authenticated caller has no blanks, so different callers have different names. The names are
-    /// stored with idempotency keys and sagas.
-    pub fn qualified_principal(&self) -> Option<Arc<str>> {
-        let principal = self.principal.as_ref()?;
-        Some(match &self.tenant {
-            Some(tenant) => format!("{principal} ({tenant})").into(),
-            None => Arc::clone(principal),
-        })
     }
 }
 

@@ -74,6 +74,7 @@ pub static NO_CONTEXT: Context = Context {
     failed_attempts: 0,
     message_id: None,
     key: None,
+    key_of_handler: None,
     key_retention: None,
     key_owner: None,
     correlation: None,
@@ -129,7 +130,8 @@ where
             Some(envelope) => slot.start(cx, || async move {
                 let call = PlainCall { service, message, context: &envelope.context };
                 let call = TrackSideEffects::<_, M>::new(self.layers.around(call));
-                MapPanic::new(call, plain_panicked::<M>).await
+                let current = CurrentCall::with_key(M::NAME, &envelope.context);
+                current.scope(MapPanic::new(call, plain_panicked::<M>)).await
             }),
         }
     }

@@ -12,9 +12,15 @@ impl HashKey {
     /// Hashes the little-endian bytes of `numbers`. The results are stored, so this never changes.
     #[inline]
     pub fn hash<const N: usize>(self, numbers: [u64; N]) -> u128 {
+        self.hash_bytes(numbers.map(u64::to_le_bytes).as_flattened())
+    }
+
+    /// Hashes `bytes`. The results are stored, so this never changes.
+    #[inline]
+    pub fn hash_bytes(self, bytes: &[u8]) -> u128 {
         let Self([low, high]) = self;
         let mut hasher = SipHasher24::new_with_keys(low, high);
-        hasher.write(numbers.map(u64::to_le_bytes).as_flattened());
+        hasher.write(bytes);
         hasher.finish128().into()
     }
 }

@@ -30,6 +30,7 @@ mod personal;
 mod projection;
 pub mod saga;
 mod table;
+mod tenant;
 mod tx;
 
 mod context;
@@ -45,7 +46,7 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy};
+pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,
@@ -112,6 +113,8 @@ pub use table::{
     TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableProjection, TableQuery,
     TableStore, ToSqlValue, checked_statement, varying_sql,
 };
+#[doc(hidden)]
+pub use tenant::{check_owner, check_tenant_name, needs_tenant, owned_name, split_owner};
 #[doc(hidden)]
 pub use tx::read_state;
 pub use tx::{

@@ -55,6 +55,9 @@ pub trait Request: Message {
     /// The rejection of the handler.
     type Error: DomainError;
 
+    /// True if a retry with another `Password` may get the recorded reply. The option `public_reply` sets it.
+    const HAS_PUBLIC_REPLY: bool = false;
+
     /// The Rust names of the fields with an attribute of serde or of the schema, which may hide them from both.
     #[doc(hidden)]
     const ANNOTATED_FIELDS: &'static [&'static str] = &[];

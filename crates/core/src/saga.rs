@@ -217,8 +217,11 @@ impl<F: Format> Saga<F> {
         self.link.lock().mark(request);
     }
 
-    /// An id derived from the saga's key, the number of its run, `name`, and a salt that differs between journals. It
-    /// is the same in every attempt, on every node and in every release. It is not secret.
+    /// An id derived from the saga's key, the number of its run, `name`, and the secret of the journal. It is the same
+    /// in every attempt, on every node and in every release.
+    ///
+    /// No caller can compute it, unless the journal is in memory or `journal.saga_id_salt` is set. The owner of a
+    /// backup can.
     ///
     /// On hashed shards, the id is a key of the saga's shard, unless that shard's journal was founded without such ids.
     ///
@@ -249,11 +252,13 @@ impl<F: Format> Saga<F> {
 
 /// The id with the full `name`. External systems store these ids, so the derivation must never change.
 fn derive_id(link: &Link, name: StreamName) -> Uuid {
-    let mut hash = xxh3_128_with_seed(name.as_str().as_bytes(), link.info.run);
+    let text = name.as_str().as_bytes();
+    let run = link.info.run;
     let mut state = link.lock();
-    if state.id_salt != 0 {
-        hash = xxh3_128_with_seed(&hash.to_be_bytes(), state.id_salt);
-    }
+    let mut hash = match state.id_key {
+        Some(key) => key.hash_bytes(&[run.to_le_bytes().as_slice(), text].concat()),
+        None => salted_hash(text, run, state.id_salt),
+    };
     state.note_id(name);
     loop {
         let id = uuid::Builder::from_custom_bytes(hash.to_be_bytes()).into_uuid();
@@ -266,6 +271,12 @@ fn derive_id(link: &Link, name: StreamName) -> Uuid {
             }
         }
     }
+}
+
+/// The hash behind an id of a saga that has no secret key.
+fn salted_hash(name: &[u8], run: u64, salt: u64) -> u128 {
+    let hash = xxh3_128_with_seed(name, run);
+    if salt == 0 { hash } else { xxh3_128_with_seed(&hash.to_be_bytes(), salt) }
 }
 
 impl<F> fmt::Debug for Saga<F> {

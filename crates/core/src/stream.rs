@@ -157,7 +157,7 @@ pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, S
     }
 }
 
-fn push_escaped(out: &mut String, part: &str) {
+pub(crate) fn push_escaped(out: &mut String, part: &str) {
     if memchr::memchr2(b'/', b'%', part.as_bytes()).is_none() {
         return out.push_str(part);
     }

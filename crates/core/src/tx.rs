@@ -14,10 +14,11 @@ mod send_policy;
 mod small_map;
 mod source;
 mod staged;
+mod tenant;
 
 use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 pub use self::due::Due;
 pub use self::ending::StagedBoundary;
@@ -86,6 +87,8 @@ struct TxState {
     /// The offset of the oldest view that the handler may read, when it started.
     views: Offset,
     context: Context,
+    /// The context with the tenant of [`Tx::for_tenant`].
+    acting: OnceLock<Box<Context>>,
     source: Arc<dyn Source>,
     /// Shared with the loaded aggregates of this attempt.
     staged: Mutex<Staged>,
@@ -102,8 +105,11 @@ impl Tx {
         context: Context,
         source: Arc<dyn Source>,
     ) -> Self {
+        let acting = OnceLock::new();
         let staged = Mutex::default();
-        Self::of(TxState { message_id, incarnation, now, views, context, source, staged })
+        let shared =
+            TxState { message_id, incarnation, now, views, context, acting, source, staged };
+        Self { shared: Arc::new(shared), ids: AtomicU64::new(0), id_key: None, id_check: None }
     }
 
     /// A transaction for one attempt at delivering the event of `meta` to `subscriber`.
@@ -119,13 +125,7 @@ impl Tx {
     ) -> Self {
         let Position { incarnation, offset, .. } = meta.position;
         let message_id = delivery_id(subscriber, offset, meta.index);
-        let (now, context, staged) = (meta.at, meta.context(), Mutex::default());
-        Self::of(TxState { message_id, incarnation, now, views, context, source, staged })
-    }
-
-    #[inline]
-    fn of(shared: TxState) -> Self {
-        Self { shared: Arc::new(shared), ids: AtomicU64::new(0), id_key: None, id_check: None }
+        Self::new(message_id, incarnation, meta.at, views, meta.context(), source)
     }
 
     /// The command's id, the same for every attempt. In a delivery it identifies the delivery on every node;
@@ -142,7 +142,7 @@ impl Tx {
 
     /// The context of the call: principal, tenant, correlation, trace.
     pub fn context(&self) -> &Context {
-        &self.shared.context
+        self.shared.context()
     }
 
     /// Records `event` as the first of a new stream and returns the aggregate.
@@ -211,8 +211,8 @@ impl Tx {
             Some(folded) => folded,
             None => {
                 let recorded = RecordedAggregate::<A>::read(&*shared.source, &stream).await?;
-                if let (Some(tenant), 1..) = (&shared.context.tenant, recorded.version) {
-                    shared.source.check_tenant(&stream, tenant).await?;
+                if recorded.version > 0 && shared.source.has_tenants() {
+                    shared.source.check_tenant(&stream, shared.context().tenant.as_deref()).await?;
                 }
                 shared.staged().fix(&stream, recorded)
             }
@@ -301,6 +301,10 @@ crate::debug_struct!(
 );
 
 impl TxState {
+    fn context(&self) -> &Context {
+        self.acting.get().map_or(&self.context, |acting| acting)
+    }
+
     fn staged(&self) -> MutexGuard<'_, Staged> {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -334,7 +338,7 @@ impl TxState {
             correlation: self.context.correlation.clone(),
             causation: self.context.causation,
             principal: self.context.principal.clone(),
-            tenant: self.context.tenant.clone(),
+            tenant: self.context().tenant.clone(),
             trace: self.context.trace,
             ..EventMeta::new(position, stream, version, self.now)
         }

@@ -17,6 +17,7 @@ pub(crate) mod route;
 mod settings;
 pub(crate) mod streams;
 mod swagger;
+mod tenant_faults;
 mod tenant_field;
 mod total_limits;
 
@@ -164,7 +165,10 @@ impl Routes {
     /// principal's cookie gets 403, except at the routes of [`merge_open`](Self::merge_open) and
     /// [`fallback_open`](Self::fallback_open).
     ///
-    /// So requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
+    /// Such guests share their own idempotency keys, which need at least 16 characters. The `Location` of a guest's saga
+    /// has a token, without which it gives 404.
+    ///
+    /// Requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
     /// The messages of axum handlers have no principal, and rate limits apply per address.
     ///
     /// ```
@@ -188,7 +192,8 @@ impl Routes {
     /// logged like all others. Its fallback is ignored: see [`fallback`](Self::fallback).
     ///
     /// On a server with [callers](Self::callers), its routes need a caller. Messages sent by its handlers inherit that
-    /// caller.
+    /// caller, and a key that a handler sets belongs to that caller. For a key of the program, add
+    /// `.context(Context::default())` to the call.
     ///
     /// It may have `/health`, `/metrics` or a probe. The built-in page is then below `/catga`, as in `/catga/health`.
     /// Other conflicts of routes are errors at the start. So are two routers with a fallback.

@@ -21,6 +21,7 @@ struct RequestOptions {
     level: Option<Ident>,
     past: Vec<Type>,
     past_replies: Vec<Type>,
+    has_public_reply: bool,
 }
 
 impl RequestOptions {
@@ -33,6 +34,7 @@ impl RequestOptions {
             "error" => self.error = Some(value(name, input, "error = OrderError")?),
             "past" => self.past.push(value(name, input, "past = CreateOrderV1")?),
             "past_reply" => self.past_replies.push(value(name, input, "past_reply = OrderV1")?),
+            "public_reply" => self.has_public_reply = true,
             _ => self.level = Some(word(name, input, LEVELS)?),
         }
         Ok(())
@@ -40,7 +42,17 @@ impl RequestOptions {
 }
 
 pub(crate) fn command(input: TokenStream) -> TokenStream {
-    let known = &["name", "reply", "error", "check", "format", "version", "past", "past_reply"];
+    let known = &[
+        "name",
+        "reply",
+        "error",
+        "check",
+        "format",
+        "version",
+        "past",
+        "past_reply",
+        "public_reply",
+    ];
     expand(
         input,
         Options::new("command", known).repeatable(&["past", "past_reply"]),
@@ -94,6 +106,8 @@ fn expand(
     let error = or_default(&options.error, quote!(#root::NoError));
     let message = options.message.implementation(&root, ident);
     let marker = marker(&root, ident, options.level.as_ref());
+    let public_reply =
+        options.has_public_reply.then(|| quote! { const HAS_PUBLIC_REPLY: bool = true; });
     let annotated = annotated_fields(&item.data);
     let past = upcasters(&root, &quote!(past_command), &quote!(Self), &options.past);
     let past_reply = upcasters(&root, &quote!(past_reply), &reply, &options.past_replies);
@@ -107,6 +121,7 @@ fn expand(
             type Kind = #kind;
             type Reply = #reply;
             type Error = #error;
+            #public_reply
             #annotated
             #past
             #past_reply

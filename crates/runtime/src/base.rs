@@ -5,7 +5,7 @@
 //!
 //! | subject | modules |
 //! |---|---|
-//! | the state that all parts share | [`context`], [`peers`], [`limits`] |
+//! | the state that all parts share | [`context`], [`peers`], [`limits`], [`tenant_rules`] |
 //! | start and shutdown | [`start_error`], [`late`], [`lifecycle`], [`part`] |
 //! | running background work | [`supervisor`], [`race`] |
 //! | the error of an attempt, and its retry | [`work_error`], [`job_error`], [`retry_hints`], [`dead_letter`] |
@@ -48,5 +48,6 @@ pub(crate) mod status;
 pub(crate) mod stored_texts;
 pub(crate) mod supervisor;
 pub(crate) mod telemetry;
+pub(crate) mod tenant_rules;
 pub(crate) mod typed_json;
 pub(crate) mod work_error;

@@ -19,7 +19,7 @@
 //!
 //! | subject | modules |
 //! |---|---|
-//! | ids, hashes and errors | [`ids`], [`secrets`], [`saga_salt`], [`payload_order`], [`faults`] |
+//! | ids, hashes and errors | [`ids`], [`secrets`], [`payload_order`], [`faults`] |
 //! | what a transaction may use | [`sends`], [`people`], [`indexes`], [`leases`] |
 //! | effects without a handler | [`publish`], [`direct_append`] |
 //! | commands that jobs run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
@@ -52,9 +52,8 @@ pub(crate) mod peer_effects;
 pub(crate) mod people;
 mod publish;
 pub(crate) mod releases;
-mod saga_salt;
 pub(crate) mod schemas;
-mod secrets;
+pub(crate) mod secrets;
 pub(crate) mod sends;
 pub(crate) mod stored;
 pub(crate) mod streams;
@@ -76,11 +75,8 @@ use self::ids::MessageIds;
 use self::indexes::Indexes;
 use self::pause_gate::PauseGate;
 use self::people::comparing_cipher::ComparingCipher;
-use self::people::id_tenants::IdTenants;
-use self::people::id_types::IdTypes;
 use self::people::keys::PersonKeys;
 use self::releases::{Release, ReleaseGate, Releases};
-use self::saga_salt::SagaSalt;
 use self::secrets::Secrets;
 use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
@@ -108,7 +104,6 @@ pub(crate) struct Commands {
     pub(crate) streams: Arc<Streams>,
     /// Holds back the events that a node of an older release could not read.
     pub(crate) gate: Arc<ReleaseGate>,
-    pub(crate) saga_salt: SagaSalt,
     pub(crate) pauses: PauseGate,
     pub(crate) command_tables: CommandTables,
     /// Set once the handlers are registered.
@@ -158,8 +153,7 @@ impl Commands {
             node: node.clone(),
             cipher,
             shards: OnceLock::new(),
-            id_types: IdTypes::default(),
-            id_tenants: (!person_ids_are_global).then(IdTenants::default),
+            ids_are_global: person_ids_are_global,
         });
 
         let indexes = Arc::new(Indexes::open(node.clone(), indexes).await?);
@@ -189,7 +183,6 @@ impl Commands {
             releases,
             committer,
             indexes,
-            saga_salt: SagaSalt::default(),
             catalog: OnceLock::new(),
             pauses,
             command_tables: CommandTables::default(),

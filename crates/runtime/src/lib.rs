@@ -71,6 +71,7 @@ pub use leases::{Lease, LeaseStatus};
 #[doc(hidden)]
 pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
 pub use maintenance::rehearsal::Rehearsal;
+pub use maintenance::tenants::{ClearedTenant, TenantStreams, Tenants};
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};

@@ -14,6 +14,7 @@
 //! Protecting data:
 //! - [`backups`]: makes backups, on request or by a schedule.
 //! - [`people`]: checks and rotates the keys of personal data, and makes sure that a restore undoes no erasure.
+//! - [`tenants`]: gives streams and people to a tenant, and removes what a tenant has.
 //!
 //! Running a new release:
 //! - [`upgrades`]: activates newer engine versions.
@@ -32,5 +33,6 @@ mod part;
 pub(crate) mod people;
 pub(crate) mod rehearsal;
 pub(crate) mod retention;
+pub(crate) mod tenants;
 pub(crate) mod unknown_events;
 pub(crate) mod upgrades;

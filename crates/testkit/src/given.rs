@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    Boundary, Context, MessageId, NewEvent, SessionId, StreamEvent, Timestamp, derive_uuid,
+    Boundary, Context, MessageId, NewEvent, SessionId, Stream, StreamEvent, Timestamp,
+    check_tenant_name, derive_uuid,
 };
 use catga_runtime::IncidentRun;
 use catga_virtual_host::START;
@@ -165,10 +166,60 @@ impl Given {
         self
     }
 
-    /// Sets the tenant of the call.
+    /// Sets the tenant of the call and of the events that are added later. The first tenant also gets the events before
+    /// it, unless [`without_tenant`](Self::without_tenant) came first.
+    ///
+    /// The test then separates tenants as a node with `.separate_tenants()` does.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # #[derive(Event, Serialize, Deserialize)]
+    /// # #[event(name = "invoice.issued", stream = Invoice, key = invoice)]
+    /// # struct Issued { invoice: u64 }
+    /// # #[derive(Clone, Default)]
+    /// # struct Invoice;
+    /// # #[aggregate(name = "invoice")]
+    /// # impl Invoice { fn issued(&mut self, _event: &Issued) {} }
+    /// catga_testkit::given()
+    ///     .tenant("acme")
+    ///     .event(Issued { invoice: 7 })
+    ///     .tenant("globex")
+    ///     .when_calling(async |tx| Answer::<bool>::Ok(tx.load::<Invoice>(&7).await?.is_some()))
+    ///     .then_fault(catga::FaultCode::Denied);
+    /// ```
+    ///
+    /// # Panics
+    /// If a node would refuse the name, such as an empty one.
     #[must_use]
+    #[track_caller]
     pub fn tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
-        self.context.tenant = Some(tenant.into());
+        let tenant: Arc<str> = tenant.into();
+        if let Err(why) = check_tenant_name(&tenant) {
+            panic!("{why}");
+        }
+        if !self.past.tenants.are_separate {
+            self.past.assign_to(&tenant);
+        }
+        self.past.tenants.are_separate = true;
+        self.context.tenant = Some(tenant);
+        self
+    }
+
+    /// Makes the call one without a tenant in a program that has [tenants](Self::tenant), such as a webhook or the
+    /// sign-up of a guest. Its handler needs [`Tx::for_tenant`](catga_core::Tx::for_tenant).
+    ///
+    /// The events that are added later have no tenant either.
+    #[must_use]
+    pub fn without_tenant(mut self) -> Self {
+        self.past.tenants.are_separate = true;
+        self.context.tenant = None;
+        self
+    }
+
+    /// Lets all [tenants](Self::tenant) use each stream of the aggregate `A`, as the builder's method of this name does.
+    #[must_use]
+    pub fn shared_by_tenants<A: Stream>(mut self) -> Self {
+        self.past.tenants.share::<A>();
         self
     }
 
@@ -212,6 +263,6 @@ impl Given {
         let NewEvent { name, stream, .. } = &written.event;
         assert!(self.past.end_of(stream).is_none(), "`{name}` follows the end of stream {stream}");
         self.readers.add(&written);
-        self.past.record(written.event, self.now);
+        self.past.record(written.event, self.now, self.context.tenant.clone());
     }
 }

@@ -47,7 +47,7 @@ impl Given {
                 "the events of an incident come first: call `incident` once, before `event`"
             );
             self = self.at(last.meta.at);
-            self.past.0 = events;
+            self.past.events = events;
         }
         self.run = saga.map(Arc::new).or(self.run);
         self

@@ -63,6 +63,7 @@
 //! - A service that reads a projection gets a [`Given::view`].
 //! - The method of a subscriber gets a [`Given::delivered`].
 //! - [`encrypted`] returns personal data for events.
+//! - [`Given::tenant`] separates tenants as a node does.
 //! - [`Given::at`] sets the time, and [`Given::new_id`] returns the ids that the handler will get.
 //!
 //! # Sagas
@@ -128,6 +129,7 @@ mod value;
 mod encoded_event;
 mod events;
 mod past;
+mod tenants;
 
 mod given;
 mod golden;

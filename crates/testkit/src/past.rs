@@ -2,28 +2,33 @@ use std::sync::Arc;
 
 use catga_core::{
     Boundary, Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent,
-    SessionId, Source, StagedPerson, StreamName, StreamSlice, Timestamp,
+    SessionId, Source, Staged, StagedPerson, StreamName, StreamSlice, Timestamp,
 };
 use catga_host::BoxFuture;
 
 use crate::personal::test_person;
+use crate::tenants::TenantRules;
 
 /// The incarnation of the journal in all tests.
 pub(crate) const INCARNATION: u64 = 1;
 
 /// The events that were recorded before. Each given event is an effect of its own.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct PastEvents(pub(crate) Vec<RecordedEvent>);
+pub(crate) struct PastEvents {
+    pub(crate) events: Vec<RecordedEvent>,
+    pub(crate) tenants: TenantRules,
+}
 
 impl PastEvents {
     /// Records `event` as a journal would, with the next offset and the next version of its stream.
-    pub(crate) fn record(&mut self, event: NewEvent, at: Timestamp) {
+    pub(crate) fn record(&mut self, event: NewEvent, at: Timestamp, tenant: Option<Arc<str>>) {
         let offset = self.offset().next();
         let position = Position { incarnation: INCARNATION, partition: 0, offset };
         let version = self.of_stream(&event.stream).last().map_or(0, |last| last.meta.version) + 1;
         let mut meta = EventMeta::new(position, event.stream, version, at);
         meta.message_id = MessageId::new(SessionId(1), offset.0);
-        self.0.push(RecordedEvent {
+        meta.tenant = tenant;
+        self.events.push(RecordedEvent {
             name: event.name.into(),
             schema: event.schema,
             payload: event.payload,
@@ -32,12 +37,32 @@ impl PastEvents {
         });
     }
 
+    /// Gives `tenant` to the events that have none.
+    pub(crate) fn assign_to(&mut self, tenant: &Arc<str>) {
+        for event in &mut self.events {
+            event.meta.tenant.get_or_insert_with(|| Arc::clone(tenant));
+        }
+    }
+
+    /// Checks that `tenant` may begin the new streams of `staged`, and append to those that it has not loaded.
+    pub(crate) fn admit_events(&self, staged: &Staged, tenant: Option<&str>) -> Result<(), Fault> {
+        let appended = staged.appended_streams();
+        let written = staged.events.iter().map(|event| &event.stream);
+        let begun = written.filter(|stream| self.of_stream(stream).next().is_none());
+        appended.iter().chain(begun).try_for_each(|stream| self.admit(stream, tenant))
+    }
+
+    fn admit(&self, stream: &StreamName, tenant: Option<&str>) -> Result<(), Fault> {
+        let owner = self.of_stream(stream).next().map(|first| first.meta.tenant.as_deref());
+        self.tenants.admit(stream, owner, tenant)
+    }
+
     pub(crate) fn events(&self) -> &[RecordedEvent] {
-        &self.0
+        &self.events
     }
 
     pub(crate) fn of_stream(&self, stream: &StreamName) -> impl Iterator<Item = &RecordedEvent> {
-        self.0.iter().filter(move |event| event.meta.stream == *stream)
+        self.events.iter().filter(move |event| event.meta.stream == *stream)
     }
 
     /// The event that has ended `stream`.
@@ -47,7 +72,7 @@ impl PastEvents {
 
     /// The offset of the last effect.
     pub(crate) fn offset(&self) -> Offset {
-        self.0.last().map_or(Offset::ZERO, |last| last.meta.position.offset)
+        self.events.last().map_or(Offset::ZERO, |last| last.meta.position.offset)
     }
 
     /// The event that conflicts with this condition, as in the engine.
@@ -58,7 +83,7 @@ impl PastEvents {
                 self.of_stream(stream).last().filter(|last| last.meta.version != *version)
             }
             Condition::TagQuiet { tag, after } => {
-                let tagged = self.0.iter().filter(|event| event.tags.contains(tag));
+                let tagged = self.events.iter().filter(|event| event.tags.contains(tag));
                 tagged.last().filter(|last| last.meta.position.offset > *after)
             }
             // No person is erased and no lease is lost in a test without a node.
@@ -78,7 +103,24 @@ impl Source for PastEvents {
         Box::pin(async { Ok(StreamSlice { events }) })
     }
 
-    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
+    fn has_tenants(&self) -> bool {
+        self.tenants.are_separate
+    }
+
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        Box::pin(async move { self.admit(stream, tenant) })
+    }
+
+    /// A person is the same in each tenant, so that [`encrypted`](crate::encrypted) needs none.
+    fn person<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+        _tenant: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         Box::pin(async { Ok(StagedPerson { person: test_person(id), recorded: None }) })
     }
 

@@ -233,7 +233,7 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         let (make, made) = (Arc::clone(&self.make), Arc::clone(&service));
         let make =
             move |wiring: &mut Wiring| Arc::clone(made.get_or_init(|| Arc::new(make(wiring))));
-        // Without a salt, a test gets the same ids with each seed.
+        // Without the journal's secret, a test gets the same ids with each seed.
         let builder = Builder::default().saga_id_salt(0).service_under_test(make, injector.clone());
         let builder = self.other_services.iter().fold(builder, |builder, add| add(builder));
         let saga = scenario.start(builder).await?;

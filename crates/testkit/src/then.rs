@@ -6,6 +6,7 @@ mod recorded;
 mod sends;
 
 use std::fmt;
+use std::sync::Arc;
 
 use catga_core::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
 
@@ -53,6 +54,8 @@ pub struct Then<R, E> {
     pub(crate) given: Given,
     pub(crate) answer: Answer<R, E>,
     pub(crate) staged: Staged,
+    /// The tenant for which the handler has acted: the given one, or that of `tx.for_tenant`.
+    pub(crate) tenant: Option<Arc<str>>,
 }
 
 impl<R, E> Then<R, E> {
@@ -75,9 +78,9 @@ impl<R, E> Then<R, E> {
     ///
     /// Create the views of the service again, because existing views are not updated.
     pub fn and(self) -> Given {
-        let Self { mut given, staged, .. } = self;
+        let Self { mut given, staged, tenant, .. } = self;
         for event in staged.events {
-            given.past.record(event, given.now());
+            given.past.record(event, given.now(), tenant.clone());
         }
         given
     }

@@ -83,7 +83,6 @@ export const FINDINGS = [
   { code: "events-untagged", class: "needs-programmer", severity: "warning", title: "Recorded events lack a tag" },
   { code: "field-ignored", class: "needs-programmer", severity: "warning", title: "A command has run without one of its fields" },
   { code: "field-in-doubt", class: "needs-programmer", severity: "warning", title: "A field may be renamed" },
-  { code: "import-unerasable", class: "needs-programmer", severity: "warning", title: "Erasures would miss imported personal data" },
   { code: "index-mixed", class: "needs-programmer", severity: "warning", title: "An index has values of different forms" },
   { code: "index-undeclared", class: "needs-programmer", severity: "warning", title: "An index is not declared" },
   { code: "key-empty", class: "needs-programmer", severity: "warning", title: "A command has an empty idempotency key" },

@@ -52,7 +52,7 @@ impl Bank {
         }
 
         // The name is encrypted with the customer's own key. Erasing that key makes the name unreadable everywhere.
-        let owner = tx.person(&cmd.customer).await?.encrypt(&cmd.name)?;
+        let owner = tx.numbered_person(&cmd.customer).await?.encrypt(&cmd.name)?;
         let opened = Opened { account: cmd.account, customer: cmd.customer, owner };
         Ok(account.emit(opened)?.into_state())
     }

@@ -70,12 +70,11 @@ impl Session {
 #[service(part)]
 impl Conduit {
     async fn log_in(&self, LogIn { user: given }: LogIn) -> Answer<UserReply, Rejection> {
-        self.node.get()?.catch_up().await?;
         let email = normal(given.email.trim()).to_lowercase();
         let user = self.users.by(User::EMAIL).is(email).first().await?;
         let Some(user) = user else {
             // An unknown address must take as long as a wrong password.
-            hash_password(given.password, Uuid::nil()).await?;
+            hash_password(given.password).await?;
             return Err(Rejection::WrongLogin.into());
         };
         let hash = user.hash.expose().clone();
@@ -111,8 +110,6 @@ impl Conduit {
 }
 
 pub async fn authenticate(node: Node, token: String) -> Result<Principal, AuthenticationError> {
-    // Another node may just have begun the session, or changed the password.
-    node.catch_up().await?;
     let ended = || AuthenticationError::invalid("the session has ended: log in again");
     let Session(session) = node.states().get(&digest(&token)).await?.ok_or_else(ended)?;
     let user = node.states::<User>().get(&session.user).await?;
@@ -129,10 +126,9 @@ fn digest(token: &str) -> String {
     format!("{:x}", Sha256::digest(token))
 }
 
-pub async fn hash_password(password: Password, salt: Uuid) -> Result<Private<String>, Fault> {
-    let hash = with_argon2(move |argon2| {
-        argon2.hash_password_with_salt(normal(password.expose()).as_bytes(), salt.as_bytes())
-    });
+pub async fn hash_password(password: Password) -> Result<Private<String>, Fault> {
+    let text = normal(password.expose());
+    let hash = with_argon2(move |argon2| argon2.hash_password(text.as_bytes()));
     Ok(hash.await?.map_err(Fault::from_error)?.to_string().into())
 }
 

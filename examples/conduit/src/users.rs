@@ -43,13 +43,14 @@ struct UserChanges {
     image: Option<String>,
 }
 
-/// The recorded part of the two commands above. The journal stores its reply, which has no token.
+/// The recorded part of the two commands above. It has no password, and its reply has no token.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "user.save", reply = User, error = Rejection)]
 pub struct SaveUser {
     id: Option<Uuid>,
     /// The hash with which the user's session began. It is empty at a sign-up.
     hash: Private<String>,
+    new_hash: Option<Private<String>>,
     changes: UserChanges,
 }
 
@@ -113,14 +114,12 @@ impl Conduit {
             password: Some(cmd.user.password),
             ..UserChanges::default()
         };
-        let save = SaveUser { id: None, hash: Private::default(), changes };
-        self.begin_session(self.node.get()?.send(save).await?).await
+        self.save_and_log_in(None, Private::default(), changes).await
     }
 
     async fn update_user(&self, cmd: UpdateUser) -> Answer<UserReply, Rejection> {
         let hash = self.hash_of_session(&cmd.token).await?;
-        let save = SaveUser { id: Some(cmd.viewer), hash, changes: cmd.user };
-        self.begin_session(self.node.get()?.send(save).await?).await
+        self.save_and_log_in(Some(cmd.viewer), hash, cmd.user).await
     }
 
     async fn save_user(&self, cmd: SaveUser, tx: &mut Tx) -> Answer<User, Rejection> {
@@ -142,16 +141,30 @@ impl Conduit {
         NAMES.claim(tx, &username.to_lowercase(), &id, taken("username")).await?;
         EMAILS.release(tx, &former.email, &id).await?;
         EMAILS.claim(tx, &email, &id, taken("email")).await?;
-        // The form of the settings sends an empty password to keep the former one.
-        let hash = match cmd.changes.password.filter(|password| !password.expose().is_empty()) {
-            Some(password) => hash_password(password, tx.new_id()).await?,
-            None => hash,
-        };
+        let hash = cmd.new_hash.unwrap_or(hash);
         require(!hash.expose().is_empty(), "password can't be empty")?;
         let bio = cmd.changes.bio.unwrap_or(former.bio);
         let image = cmd.changes.image.unwrap_or(former.image);
         require(bio.len() <= 10_000 && image.len() <= 10_000, "bio or image is too long")?;
         let settings = Settings { username, email, bio, image };
         Ok(user.emit(Saved { id, settings, hash })?.into_state())
+    }
+}
+
+impl Conduit {
+    async fn save_and_log_in(
+        &self,
+        id: Option<Uuid>,
+        hash: Private<String>,
+        mut changes: UserChanges,
+    ) -> Answer<UserReply, Rejection> {
+        // The form of the settings sends an empty password to keep the former one.
+        let password = changes.password.take().filter(|password| !password.expose().is_empty());
+        let new_hash = match password {
+            Some(password) => Some(hash_password(password).await?),
+            None => None,
+        };
+        let user = self.node.get()?.send(SaveUser { id, hash, new_hash, changes }).await?;
+        self.begin_session(user).await
     }
 }

@@ -10,6 +10,7 @@ use catga::failures::{DeliveryFailed, SendFailed, SendFailure};
 use catga::prelude::*;
 use catga::resilience::Retry;
 use catga::{Builder, Context, SendOptions, SendState};
+use catga_core::CurrentCall;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 
@@ -146,14 +147,14 @@ impl MailServer {
         Catga::builder().host(self.host.clone()).service(move |_| Invoices(server))
     }
 
-    /// Runs `stage` in a transaction of the tenant `acme`.
+    /// Runs `stage` in a transaction, which has the tenant `acme` on a node with tenants.
     pub async fn transact(
         &self,
         node: &Node,
         stage: impl Fn(&mut Tx) + Send + 'static,
     ) -> Answer<()> {
         *self.transaction.lock().expect("not poisoned") = Box::new(stage);
-        node.send(Transact {}).tenant("acme").await
+        node.send(Transact {}).context(caller(node)).await
     }
 
     /// Sends the mail of `invoice` under the name `("mail", invoice)`, with further `options`.
@@ -219,8 +220,8 @@ impl Marks {
 
 /// The recorded marks, as `INVOICE: WHY`, sorted.
 pub async fn marks(node: &Node) -> Vec<String> {
-    let events = node.events().of::<Marked>().page(1000).await.expect("read").events;
-    let marked = events.iter().map(|event| event.decode::<Marked>().expect("a mark"));
+    let page = node.events().all_tenants().of::<Marked>().page(1000).await.expect("read");
+    let marked = page.events.iter().map(|event| event.decode::<Marked>().expect("a mark"));
     let mut marks: Vec<_> = marked.map(|mark| format!("{}: {}", mark.invoice, mark.why)).collect();
     marks.sort();
     marks
@@ -228,5 +229,19 @@ pub async fn marks(node: &Node) -> Vec<String> {
 
 /// The state of the send that [`MailServer::send`] has made.
 pub async fn state(node: &Node, invoice: u64) -> Option<SendState<String, Refused>> {
-    node.sends().state::<Mail>(&("mail", invoice)).await.expect("read")
+    state_of::<Mail>(node, ("mail", invoice)).await
+}
+
+/// The state of a send that [`MailServer::transact`] has made.
+pub async fn state_of<C: Command>(
+    node: &Node,
+    name: (&str, u64),
+) -> Option<SendState<C::Reply, C::Error>> {
+    CurrentCall::of(&caller(node)).scope(node.sends().state::<C>(&name)).await.expect("read")
+}
+
+fn caller(node: &Node) -> Context {
+    let mut context = Context::default();
+    context.tenant = node.has_tenants().then(|| "acme".into());
+    context
 }

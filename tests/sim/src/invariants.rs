@@ -29,6 +29,7 @@ mod retention;
 mod sagas;
 mod send_states;
 mod snapshots;
+mod tenants;
 mod timers;
 mod total_order;
 mod views;
@@ -68,6 +69,7 @@ pub(crate) use self::sagas::{
 };
 pub(crate) use self::send_states::{ExportHistory, SeenState, check_send_state, outdated_status};
 pub(crate) use self::snapshots::{Snapshots, check_records};
+pub(crate) use self::tenants::{check_locker, check_stranger, check_tenants, missing_reminder};
 pub(crate) use self::timers::check_timers;
 pub(crate) use self::total_order::{AppliedEntries, RollingHashes, check_offsets_rise};
 pub(crate) use self::views::check_views;
@@ -114,11 +116,13 @@ pub enum Invariant {
     Retention,
     /// I22: a lease has one holder, and its tokens rise.
     Leases,
+    /// I23: no tenant sees or changes the data of another.
+    Tenants,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Durability,
         Self::ExactlyOnce,
         Self::TotalOrder,
@@ -137,6 +141,7 @@ impl Invariant {
         Self::Deliveries,
         Self::Retention,
         Self::Leases,
+        Self::Tenants,
     ];
 
     /// Number and name, as in tables and reports.
@@ -160,6 +165,7 @@ impl Invariant {
             Self::Deliveries => "I20 deliveries",
             Self::Retention => "I21 retention",
             Self::Leases => "I22 leases",
+            Self::Tenants => "I23 tenants",
         }
     }
 

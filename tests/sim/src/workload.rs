@@ -13,6 +13,7 @@ pub(crate) mod fulfilment;
 pub(crate) mod history;
 pub(crate) mod leases;
 pub(crate) mod lists;
+pub(crate) mod lockers;
 pub(crate) mod meters;
 pub(crate) mod names;
 pub(crate) mod operator;

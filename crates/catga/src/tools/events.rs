@@ -5,6 +5,7 @@ mod readers;
 mod sample;
 #[cfg(feature = "sqlite")]
 mod table_fold;
+mod tenants;
 mod view_fold;
 mod view_type;
 mod without_ended;
@@ -19,6 +20,7 @@ use catga_journal::{DumpedEffect, Which};
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;
 pub use self::sample::{SampledEvent, sample_events};
+pub use self::tenants::TenantSurvey;
 pub use self::without_ended::{Rebuild, RebuiltView, check_without_ended};
 
 /// The maximum number of different events in a history, by name and version.
@@ -34,12 +36,24 @@ fn read_events(
     which: Option<Which>,
     each: &mut dyn FnMut(RecordedEvent) -> bool,
 ) -> Result<(), Fault> {
+    read_all_events(dir, which, &mut |event| is_reserved(&event) || each(event))
+}
+
+/// True for an event in one of Catga's own streams.
+fn is_reserved(event: &RecordedEvent) -> bool {
+    event.meta.stream.category().starts_with(RESERVED)
+}
+
+/// As [`read_events`], with the events of Catga's own streams.
+fn read_all_events(
+    dir: &Path,
+    which: Option<Which>,
+    each: &mut dyn FnMut(RecordedEvent) -> bool,
+) -> Result<(), Fault> {
     let files: Arc<dyn Files> = Arc::new(Disk);
     let unreadable = |why: String| Fault::new(FaultCode::Unreadable, why);
-    let each: &mut dyn FnMut(DumpedEffect) -> bool = &mut |effect| {
-        let is_own = |event: &RecordedEvent| !event.meta.stream.category().starts_with(RESERVED);
-        effect.events.into_iter().filter(is_own).all(&mut *each)
-    };
+    let each: &mut dyn FnMut(DumpedEffect) -> bool =
+        &mut |effect| effect.events.into_iter().all(&mut *each);
     // `inspect` reports a directory that cannot be listed.
     if let Some(backups) = super::backups_in(&*files, dir) {
         let read = backups.effects(&files, which.unwrap_or_default(), each);

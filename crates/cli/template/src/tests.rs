@@ -95,7 +95,11 @@ fn an_item_stays_reserved_only_if_its_order_succeeds() {
 #[test]
 fn a_new_node_has_the_sample_order() {
     catga_testkit::run(1, async |host| {
-        let node = crate::services(Catga::builder()).host(host).start().await.expect("it starts");
+        // Empty settings, so that neither a `catga.toml` nor a variable reaches this node.
+        let no_variables: [(&str, &str); 0] = [];
+        let config = Config::loader().text("").variables(no_variables).load().expect("it is valid");
+        let builder = crate::services(Catga::builder()).config(&config);
+        let node = builder.host(host).start().await.expect("it starts");
         let sample = node.saga::<PlaceOrder>("sample");
         let is_waiting = async || {
             let status = sample.status().await;

@@ -10,7 +10,7 @@ use catga::prelude::*;
 use catga::{Context, Routes};
 
 use crate::serving::serve;
-use crate::visits::{CountVisit, Counted, Counter};
+use crate::visits::{CountVisit, Counted, Counter, Visits};
 
 #[derive(Query, Serialize, Deserialize)]
 #[query(name = "caller.get", version = 2, reply = String)]
@@ -37,7 +37,8 @@ impl Desk {
 }
 
 fn visits() -> catga::Builder {
-    Catga::builder().service(|_| Counter).service(|_| Desk)
+    let builder = Catga::builder().separate_tenants().shared_by_tenants::<Visits>();
+    builder.service(|_| Counter).service(|_| Desk)
 }
 
 fn export() -> Export {

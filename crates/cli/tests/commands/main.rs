@@ -206,7 +206,7 @@ struct GuestBook;
 #[service]
 impl GuestBook {
     async fn sign(&self, cmd: Sign, tx: &mut Tx) -> Answer<Signature> {
-        let name = tx.person(&cmd.guest).await?.encrypt(&cmd.name)?;
+        let name = tx.numbered_person(&cmd.guest).await?.encrypt(&cmd.name)?;
         tx.append(Signed { guest: cmd.guest, name: name.clone() });
         Ok(Signature { name })
     }

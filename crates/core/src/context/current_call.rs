@@ -18,15 +18,12 @@ thread_local! {
 }
 
 /// Returns the time until a deadline. This crate has no clock.
-type Remaining = Box<dyn Fn() -> Duration + Send + Sync>;
+type Remaining = Arc<dyn Fn() -> Duration + Send + Sync>;
 
-/// Gets each key that a nested call shares with all callers.
-type OnSharedKey = Box<dyn Fn(&str) + Send + Sync>;
-
+#[derive(Clone, Default)]
 struct Inherited {
     context: Context,
     remaining: Option<Remaining>,
-    on_shared_key: Option<OnSharedKey>,
 }
 
 /// Makes the context of a call the [current](Context::current) one while its handler runs.
@@ -43,7 +40,7 @@ impl CurrentCall {
         if context == Context::default() && context.job.is_none() && !Self::is_set() {
             return Self::NONE;
         }
-        Self(Some(Arc::new(Inherited { context, remaining: None, on_shared_key: None })))
+        Self(Some(Arc::new(Inherited { context, remaining: None })))
     }
 
     /// The current call, as the attempt after `failed_attempts` failures. Without a failure, it changes nothing.
@@ -59,19 +56,49 @@ impl CurrentCall {
         context: &Context,
         remaining: impl Fn() -> Duration + Send + Sync + 'static,
     ) -> Self {
-        let remaining: Option<Remaining> = Some(Box::new(remaining));
-        Self(Some(Arc::new(Inherited {
-            context: inheritable(context),
-            remaining,
-            on_shared_key: None,
-        })))
+        let remaining: Option<Remaining> = Some(Arc::new(remaining));
+        Self(Some(Arc::new(Inherited { context: inheritable(context), remaining })))
     }
 
-    /// The call with `context`, which passes the key of each nested call to `watch` if all callers share that key.
+    /// The request with `context`, for its axum handler. A key that the handler sets belongs to `key_owner`, one of the
+    /// [`key_owners`](super::key_owners).
     #[doc(hidden)]
-    pub fn watching_keys(context: &Context, watch: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        let (context, on_shared_key) = (inheritable(context), Some(Box::new(watch) as OnSharedKey));
-        Self(Some(Arc::new(Inherited { context, remaining: None, on_shared_key })))
+    pub fn of_request(context: &Context, key_owner: &str) -> Self {
+        let context = Context { key_owner: Some(key_owner.into()), ..inheritable(context) };
+        Self(Some(Arc::new(Inherited { context, remaining: None })))
+    }
+
+    /// The current call, with a key that stands for the call of the handler `name` with `context`.
+    pub(crate) fn with_key(name: &str, context: &Context) -> Self {
+        let Some(key) = &context.key else { return Self::NONE };
+        // A nested command has the keys of the program, which no caller may choose.
+        let owner = context.owner_of_key().unwrap_or_default();
+        let key: Arc<str> = format!("{name} {key} {owner}").trim_end().into();
+
+        let mut call = Self::copy();
+        call.context.key = Some(Arc::clone(&key));
+        call.context.key_of_handler = Some(key);
+        Self(Some(Arc::new(call)))
+    }
+
+    /// A copy of the current call, for one run of a handler with a `Tx`. The tenant for which that run acts ends with
+    /// the run.
+    #[doc(hidden)]
+    pub fn nested() -> Self {
+        Self(Some(Arc::new(Self::copy())))
+    }
+
+    /// Gives the current call a tenant, until its scope ends.
+    pub(crate) fn set_tenant(tenant: &Arc<str>) {
+        CURRENT.with_borrow_mut(|current| {
+            if let Some(current) = current {
+                Arc::make_mut(current).context.tenant = Some(Arc::clone(tenant));
+            }
+        });
+    }
+
+    fn copy() -> Inherited {
+        CURRENT.with_borrow(|current| current.as_deref().cloned().unwrap_or_default())
     }
 
     /// True while this thread polls the handler of a call that has a context.
@@ -139,7 +166,7 @@ fn inheritable(context: &Context) -> Context {
         principal: context.principal.clone(),
         tenant: context.tenant.clone(),
         grants: context.grants.clone(),
-        // A key that a handler sets is shared by all callers: it must identify the same command for each.
+        // A key that a handler sets is shared by all callers of a tenant: it must identify the same command for each.
         key_owner: context.principal.as_ref().map(|_| Arc::default()),
         correlation: context.correlation.clone(),
         trace: context.trace,
@@ -169,6 +196,17 @@ impl Context {
     pub fn current() -> Self {
         let current = Self::inherited();
         Self { job: JobHandle::running().or(&current.job), ..current }
+    }
+
+    /// This context without the key that it had as the [current](Self::current) one, for another call. Two equal
+    /// commands of one handler would otherwise count as one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_key_of_handler(mut self) -> Self {
+        if self.key_of_handler.take() == self.key {
+            self.key = None;
+        }
+        self
     }
 
     fn inherited() -> Self {
@@ -205,12 +243,6 @@ impl Context {
         self.deadline = self.deadline.or(current.deadline);
         if self.job.is_none() {
             self.job = current.job;
-        }
-        if let (Some(key), None) = (&self.key, self.owner_of_key())
-            && let Some(current) = CURRENT.with_borrow(Clone::clone)
-            && let Some(watch) = &current.on_shared_key
-        {
-            watch(key);
         }
     }
 }

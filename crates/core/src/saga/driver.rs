@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 use super::link::{Link, LinkState, OpenStep};
 use super::{AttemptError, FailedAttempt, RequestId, Saga, SagaInfo, StepRequest, StepResult};
 use crate::fault::quote::quoting;
-use crate::{CatchPanic, CurrentCall, IdCheck, JobHandle, StreamName, Timestamp};
+use crate::{CatchPanic, CurrentCall, HashKey, IdCheck, JobHandle, StreamName, Timestamp};
 
 /// How often a function may wake itself between two results. Combinators do so a few times.
 const POLLS_MAX: usize = 100_000;
@@ -56,6 +56,14 @@ impl Driver {
     #[must_use]
     pub fn with_id_salt(self, salt: u64) -> Self {
         self.link.lock().id_salt = salt;
+        self
+    }
+
+    /// Makes [`Saga::id`] depend on a secret in place of the salt; called by the runtime before the first poll.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_id_key(self, key: Option<HashKey>) -> Self {
+        self.link.lock().id_key = key;
         self
     }
 

@@ -5,7 +5,7 @@ use std::task::{Wake, Waker};
 use foldhash::fast::FixedState;
 
 use super::{Action, FailedAttempt, RequestId, StepRequest, StepResult};
-use crate::{Context, IdCheck, JobHandle, StreamName, Timestamp};
+use crate::{Context, HashKey, IdCheck, JobHandle, StreamName, Timestamp};
 
 /// The most ids that are noted between two results.
 const IDS_MAX: usize = 256;
@@ -35,7 +35,9 @@ pub(super) struct Link {
 pub(super) struct LinkState {
     pub(super) now: Timestamp,
     next_id: usize,
-    /// The salt of [`Saga::id`](super::Saga::id), or zero.
+    /// The secret key of [`Saga::id`](super::Saga::id).
+    pub(super) id_key: Option<HashKey>,
+    /// The salt of the ids of a saga without that key, or zero.
     pub(super) id_salt: u64,
     /// Chooses among the ids that [`Saga::id`](super::Saga::id) draws. None unless the saga runs on a shard.
     pub(super) id_check: Option<Arc<IdCheck>>,

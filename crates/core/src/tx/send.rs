@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{SendPolicy, Tx};
 use crate::stream::{NAME_BYTES_MAX, checked_name};
-use crate::{Command, Due, EncodedCommand, Fault, Retry, StreamKey, Timestamp};
+use crate::{Command, Due, EncodedCommand, Fault, Retry, StreamKey, Timestamp, check_tenant_name};
 
 /// A change that a transaction makes to the pending sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub enum StagedSend {
         concurrency: Option<(String, u32)>,
         /// How it is attempted, and what is kept of it.
         policy: SendPolicy,
+        /// The tenant for which it runs, if that is not the tenant of the transaction.
+        tenant: Option<String>,
     },
     /// Removes the send of this name, if there is one.
     Unsend(String),
@@ -82,12 +84,13 @@ impl Tx {
             key: None,
             concurrency: None,
             policy: SendPolicy::default(),
+            tenant: None,
         };
         self.stage_send(EncodedCommand::of(&command).map(send));
         SendOptions { tx: self, command: C::NAME }
     }
 
-    /// Removes the send that is [named](SendOptions::named) `name`, if it has not run.
+    /// Removes the send that is [named](SendOptions::named) `name` in the transaction's tenant, if it has not run.
     ///
     /// ```
     /// # fn example(tx: &mut catga::Tx, order: u64) {
@@ -147,7 +150,18 @@ impl SendOptions<'_> {
         self.due(Due::At(time))
     }
 
-    /// Names the send for [`Tx::unsend`]. It replaces a waiting send of the same name, of any command and caller.
+    /// Runs the command for `tenant`, in place of the tenant of this transaction. Its name is then one of that tenant.
+    pub fn tenant(self, tenant: impl AsRef<str>) -> Self {
+        let tenant = tenant.as_ref();
+        if let Some(StagedSend::Send { tenant: own, .. }) = self.tx.shared.staged().sends.last_mut()
+        {
+            *own = Some(tenant.to_owned());
+        }
+        self.change(|_, _, _| check_tenant_name(tenant))
+    }
+
+    /// Names the send for [`Tx::unsend`]. It replaces a waiting send of the same name and tenant. If that send has
+    /// another command, the transaction fails unless it calls `unsend` first.
     pub fn named(self, name: &(impl StreamKey + ?Sized)) -> Self {
         let checked = checked_name(name);
         self.change(|_, name, _| checked.map(|checked| *name = Some(checked)))
@@ -155,8 +169,8 @@ impl SendOptions<'_> {
 
     /// Chooses the key of the saga that the command begins, by which `node.saga` finds it.
     ///
-    /// The key belongs to the program, not to the caller. If it has begun a saga with the same payload, the send
-    /// begins none. With another payload or tenant, the send becomes a dead letter. The transaction fails if the key is
+    /// The key belongs to the program within the tenant, not to the caller. If it has begun a saga with the same payload, the send
+    /// begins none. With another payload, the send becomes a dead letter. The transaction fails if the key is
     /// blank, or if the command is no saga of this application.
     ///
     /// The saga has the same ids as if the program had called it with that key, and `node.saga` needs no principal. A

@@ -59,17 +59,30 @@ pub trait Source: Send + Sync + 'static {
         let _ = event;
     }
 
-    /// Notes the Rust type in which the program has given the `id` of a person.
+    /// True if streams have owners, so that a transaction must call [`check_tenant`](Self::check_tenant).
     #[doc(hidden)]
-    fn note_person(&self, id: &str, rust_name: &'static str) {
-        let (_, _) = (id, rust_name);
+    fn has_tenants(&self) -> bool {
+        false
     }
 
     /// Checks that `tenant` may have the state of `stream`, which the transaction has just read.
     #[doc(hidden)]
-    fn check_tenant<'a>(&'a self, stream: &'a StreamName, tenant: &'a str) -> Reading<'a, ()> {
+    fn check_tenant<'a>(
+        &'a self,
+        stream: &'a StreamName,
+        tenant: Option<&'a str>,
+    ) -> Reading<'a, ()> {
         let (_, _) = (stream, tenant);
         Box::pin(async { Ok(()) })
+    }
+
+    /// The tenant of `stream`, if it has one; none if the stream does not exist.
+    #[doc(hidden)]
+    fn owner<'a>(&'a self, stream: &'a StreamName) -> Reading<'a, Option<Option<Arc<str>>>> {
+        Box::pin(async {
+            let events = self.read_stream(stream).await?.events;
+            Ok(events.first().map(|first| first.meta.tenant.clone()))
+        })
     }
 
     /// Checks that a handler may use `index`. If the effect must record that use, returns a condition for it.
@@ -87,9 +100,13 @@ pub trait Source: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Returns the person `id`. A person without a recorded key gets a new one.
-    fn person<'a>(&'a self, id: &'a Arc<str>) -> Reading<'a, StagedPerson> {
-        let _ = id;
+    /// Returns the person `id` of `tenant`. A person without a recorded key gets a new one.
+    fn person<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+        tenant: Option<&'a str>,
+    ) -> Reading<'a, StagedPerson> {
+        let (_, _) = (id, tenant);
         Box::pin(async { Err(Fault::internal("this transaction has no personal data")) })
     }
 

@@ -105,7 +105,7 @@ impl Selection {
     async fn events(&self, node: &Node) -> Result<Vec<RecordedEvent>, Rejection> {
         let applied = node.position();
         let (name, end) = self.end.unwrap_or(("position", applied));
-        node.events().before(end).check_places()?;
+        node.events().all_tenants().before(end).check_places()?;
         if end.offset > applied.offset {
             let what =
                 format!("nothing is recorded at {end}: this node has applied up to {applied}");

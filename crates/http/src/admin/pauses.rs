@@ -54,7 +54,7 @@ const RUN: BuiltIn = BuiltIn {
     name: "RunBackgroundWork",
     summary: "Runs a schedule, the retries of a subscriber, or one send now",
     params: &[KIND, ("name", "The name of the schedule, the subscriber or the send")],
-    query: &[sends::NAME, sends::VERSION],
+    query: &[sends::NAME, sends::TENANT, sends::VERSION],
     ..PAUSE
 };
 
@@ -80,11 +80,14 @@ async fn resume(request: &mut AdminRequest) -> Answer {
 }
 
 async fn run(request: &mut AdminRequest) -> Answer {
-    let (kind, name) = (kind(request)?, sends::name(request));
+    let kind = kind(request)?;
     if kind != Pausable::Sends {
+        let name = sends::name(request);
         return done(request.checked()?.node.pauses().run_now(kind, &name).await);
     }
-    let (version, node) = (sends::version(request), &request.checked()?.node);
+    let version = sends::version(request);
+    let name = sends::listed_name(request).await?;
+    let node = &request.node;
     done(node.sends().run_now(&sends::changed_name(node, name, version).await?, version).await)
 }
 

@@ -2,13 +2,19 @@ use axum::http::{Method, StatusCode};
 use catga_core::{Fault, FaultCode};
 use serde::Serialize;
 
-use super::request::{AdminRequest, AdminRoute, Answer, done, found};
+use super::request::{AdminRequest, AdminRoute, Answer, acting_for, done, found};
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
-use crate::request::query_string::not_utf8;
 use crate::schema::built_in::named;
 
 pub(super) const ROUTES: &[AdminRoute] =
     &[(ERASE, |it| Box::pin(erase(it))), (ROTATE, |it| Box::pin(rotate(it)))];
+
+const REASON: QueryParam = QueryParam::text(
+    "reason",
+    "The reason, which the journal keeps. It must have no personal data",
+);
+
+const TENANT: QueryParam = QueryParam::text("tenant", "The tenant of the person");
 
 const ERASE: BuiltIn = BuiltIn {
     method: Method::POST,
@@ -17,10 +23,7 @@ const ERASE: BuiltIn = BuiltIn {
     summary: "Erases a person: the personal data cannot be decrypted any more",
     role: None,
     params: &[("person", "The id of the person")],
-    query: &[QueryParam::text(
-        "reason",
-        "The reason, which the journal keeps. It must have no personal data",
-    )],
+    query: &[REASON, TENANT],
     status: "204",
     answer: "The person is erased",
     ..BuiltIn::FOR_OPERATORS
@@ -47,16 +50,15 @@ struct Rotated {
 }
 
 async fn erase(request: &mut AdminRequest) -> Answer {
-    let query = request.head.uri.query().unwrap_or_default();
-    let mut params = form_urlencoded::parse(query.as_bytes());
-    let reason = params.find(|(name, _)| name == "reason").map(|(_, reason)| reason);
-    done(match reason.filter(|reason| !reason.trim().is_empty()) {
-        Some(_) if not_utf8(query).any(|name| name == "reason") => {
-            Err(Fault::invalid("the reason is not percent-encoded UTF-8"))
-        }
-        Some(reason) => request.node.erase_person(&request.param("person"), &reason).await,
-        None => Err(Fault::invalid("give the reason for the journal: `?reason=…`")),
-    })
+    let reason = request.query.text(REASON.name);
+    let tenant = request.query.text_or_empty(TENANT.name);
+    let Some(reason) = reason.filter(|reason| !reason.trim().is_empty()) else {
+        return Err(Fault::invalid("give the reason for the journal: `?reason=…`").into());
+    };
+    // A misspelt `tenant` must not erase another person with this id.
+    let node = &request.checked()?.node;
+    let person = request.param("person");
+    done(acting_for(tenant).scope(node.erase_person(&person, &reason)).await)
 }
 
 async fn rotate(request: &mut AdminRequest) -> Answer {

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
+use catga_core::{Context, CurrentCall, Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
 use serde::Serialize;
@@ -79,7 +79,16 @@ pub(super) async fn serve(
     }
     let (query, sender) = (Parameters::untrimmed(&head), Operator::of(&head));
     let mut request = AdminRequest { state, node, head, path, body, trace, query, sender };
-    handler(&mut request).await.unwrap_or_else(|why| why.problem(trace).into_response())
+    // An operator acts for all tenants, also with a credential that names one.
+    let answer = acting_for(None).scope(handler(&mut request)).await;
+    answer.unwrap_or_else(|why| why.problem(trace).into_response())
+}
+
+/// The current call, with `tenant` in place of its own.
+pub(super) fn acting_for(tenant: Option<String>) -> CurrentCall {
+    let mut context = Context::current();
+    context.tenant = tenant.map(Arc::from);
+    CurrentCall::of(&context)
 }
 
 pub(super) fn found(reply: &impl Serialize) -> Answer {

@@ -1,11 +1,14 @@
 //! Shows, retries and discards the sends that have not run.
 
+use std::collections::BTreeSet;
+
 use axum::http::Method;
-use catga_core::{Fault, FaultCode, Timestamp};
+use catga_core::{Fault, FaultCode, Timestamp, owned_name};
 use catga_runtime::{Node, SagaName, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::history::rejection::Rejection;
 use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, done, found, page};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, QueryParam, Reply};
@@ -29,6 +32,11 @@ const COMMAND: QueryParam =
 
 pub(super) const NAME: QueryParam =
     QueryParam::text("name", "Replaces the name in the path, where a browser would rewrite `..`");
+
+pub(super) const TENANT: QueryParam = QueryParam::text(
+    "tenant",
+    "The tenant of the send, whose name is then the one that the program has written",
+);
 
 pub(super) const VERSION: QueryParam =
     QueryParam::count("version", "The `version` of the send; with another one the status is 409");
@@ -57,7 +65,7 @@ const SHOW: BuiltIn = BuiltIn {
         "name",
         "The name of the send, as the list shows it or as the program has written it",
     )],
-    query: &[NAME],
+    query: &[NAME, TENANT],
     answer: "The send with its payload",
     reply: Reply::Named(named!(SendBody, "CatgaSend")),
     role: Some(Role::Reader),
@@ -69,7 +77,7 @@ const RETRY: BuiltIn = BuiltIn {
     path: "/cluster/sends/{name}/retry",
     name: "RetrySend",
     summary: "Retries a failed send immediately",
-    query: &[NAME, VERSION],
+    query: &[NAME, TENANT, VERSION],
     status: "204",
     answer: "The request is recorded",
     reply: Reply::Empty,
@@ -82,7 +90,7 @@ const DISCARD: BuiltIn = BuiltIn {
     path: "/cluster/sends/{name}",
     name: "DiscardSend",
     summary: "Removes a send; the status is 409 while an attempt may be running",
-    query: &[NAME, VERSION, FORCE],
+    query: &[NAME, TENANT, VERSION, FORCE],
     ..RETRY
 };
 
@@ -221,13 +229,15 @@ async fn list(request: &mut AdminRequest) -> Answer {
 }
 
 async fn show(request: &mut AdminRequest) -> Answer {
-    let (name, node) = (name(request), &request.checked()?.node);
+    let name = listed_name(request).await?;
+    let node = &request.node;
     found(&SendBody::from(node.sends().get(&name).await?))
 }
 
 async fn retry(request: &mut AdminRequest) -> Answer {
     let version = version(request);
-    let (name, node) = (name(request), &request.checked()?.node);
+    let name = listed_name(request).await?;
+    let node = &request.node;
     let name = changed_name(node, name, version).await?;
     done(match version {
         Some(version) => node.sends().retry_version(&name, version).await,
@@ -237,7 +247,8 @@ async fn retry(request: &mut AdminRequest) -> Answer {
 
 async fn discard(request: &mut AdminRequest) -> Answer {
     let (version, is_forced) = (version(request), request.query.flag(FORCE.name));
-    let (name, node) = (name(request), &request.checked()?.node);
+    let name = listed_name(request).await?;
+    let node = &request.node;
     let name = changed_name(node, name, version).await?;
     done(match version {
         _ if !is_forced => node.sends().discard_idle(&name, version).await,
@@ -248,6 +259,37 @@ async fn discard(request: &mut AdminRequest) -> Answer {
 
 pub(super) fn name(request: &mut AdminRequest) -> String {
     request.query.text(NAME.name).unwrap_or_else(|| request.param("name"))
+}
+
+/// The name in the request, or with a `tenant` the name under which that tenant's send is listed. It checks the query,
+/// so read the other parameters first.
+pub(super) async fn listed_name(request: &mut AdminRequest) -> Result<String, Rejection> {
+    let name = name(request);
+    let tenant = request.query.text_or_empty(TENANT.name);
+    let sends = request.checked()?.node.sends();
+    let Some(tenant) = tenant else { return Ok(name) };
+
+    let one_part = name.replace('%', "%25").replace('/', "%2F");
+    let mut names = BTreeSet::new();
+    // An earlier release has stored the send under its plain name.
+    for stored in [owned_name(&name, &tenant), owned_name(&one_part, &tenant), name.clone()] {
+        match sends.get(&stored).await {
+            Ok(send) if send.tenant.as_deref() == Some(tenant.as_str()) => {
+                names.insert(send.name);
+            }
+            Err(fault) if fault.code() != FaultCode::NotFound => return Err(fault.into()),
+            _ => {}
+        }
+    }
+    let fault = match (names.pop_first(), names.pop_first()) {
+        (Some(only), None) => return Ok(only),
+        (Some(first), Some(second)) => {
+            let message = format!("this name fits two sends: write {first} or {second}");
+            Fault::new(FaultCode::WrongState, message)
+        }
+        _ => Fault::new(FaultCode::NotFound, format!("`{tenant}` has no send {name}")),
+    };
+    Err(fault.into())
 }
 
 pub(super) fn version(request: &mut AdminRequest) -> Option<u64> {

@@ -25,12 +25,10 @@ pub(crate) use self::guard::{
 pub(crate) use self::middleware::{admit, guarded, within_slots};
 pub(crate) use self::policy::{NEEDS_CALLERS, Policy};
 use crate::AdminToken;
-use crate::auth::callers::Callers;
-use crate::auth::exposures::Exposure;
+use crate::auth::callers::{Callers, Tenants};
 use crate::auth::passes::Passes;
 use crate::auth::principal::PrincipalReader;
 use crate::auth::rates::RateLimiter;
-use crate::auth::shared_keys::GuestKeys;
 use crate::auth::slots::Slots;
 use crate::response::reply::keep_private;
 
@@ -52,6 +50,10 @@ pub(crate) struct Access {
     pub(crate) ids_are_global: bool,
     /// True if the server authenticates callers or reads their principal.
     pub(crate) knows_callers: bool,
+    /// True if the program has declared that anyone may reach its routes.
+    pub(crate) is_public: bool,
+    /// True if the node separates tenants.
+    pub(crate) has_tenants: bool,
     /// True if the program has tower layers, which may authenticate callers.
     pub(crate) has_layers: bool,
     /// True if only operators see the reasons of `/health`, even without callers.
@@ -64,14 +66,24 @@ pub(crate) struct Access {
     pub(crate) api_page: Audience,
     /// Who may read the metrics and the status.
     pub(crate) metrics: Audience,
+    /// The findings about the program's own authentication.
     pub(crate) exposures: FindingStore,
-    pub(crate) guest_keys: GuestKeys,
 }
 
 impl Access {
-    /// Makes `exposure` a finding of the node.
-    pub(crate) fn report(&self, exposure: Exposure) {
-        self.exposures.warn(exposure.finding());
+    /// True if a route with `policy` serves guests: requests without a principal, from clients that the program does not
+    /// trust.
+    pub(crate) fn admits_guests(&self, policy: &Policy) -> bool {
+        match policy.audience() {
+            Audience::Operators => false,
+            audience if self.callers.is_some() => audience == Audience::Anyone,
+            _ => self.knows_callers || self.is_public,
+        }
+    }
+
+    /// Whether the callers have tenants; `Never` on a server without callers.
+    pub(crate) fn tenants_of_callers(&self) -> Tenants {
+        self.callers.as_ref().map_or(Tenants::Never, Callers::tenants)
     }
 
     /// Keeps caches from giving the response for a guest to a caller. `Vary` alone would not do, since many shared

@@ -14,13 +14,13 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use catga_core::CatchPanic;
 use catga_host::timeout;
+use catga_runtime::FindingCode;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use tower::ServiceExt;
 
 use super::access::{Access, RECHECK_INTERVAL};
 use super::cookies;
-use super::exposures::Exposure;
 use super::layer_probe::{REACHED, STRANGER};
 use super::principal::PrincipalReader;
 use crate::base::handler::handler;
@@ -241,7 +241,11 @@ impl Admission {
             if !matches!(stranger, Verdict::Undecided)
                 && rotated.iter().any(|name| cookies::set_by(&fresh).all(|it| it.0 != *name))
             {
-                self.server.access.report(Exposure::LostCookie);
+                let finding = FindingCode::CookieLost.finding(
+                    "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
+                     value; let the layer set no cookie for a request with the extension `Recheck`",
+                );
+                self.server.access.exposures.warn(finding);
             }
         }
         verdict

@@ -1,4 +1,4 @@
-//! Rate limits for callers, for addresses, and for all of them together. Each node counts independently.
+//! Rate limits for callers, for tenants, for addresses, and for all of them together. Each node counts independently.
 
 mod buckets;
 mod configured;
@@ -15,8 +15,7 @@ use catga_host::Host;
 use catga_runtime::Node;
 pub use catga_runtime::Rate;
 
-use self::buckets::Buckets;
-pub(crate) use self::buckets::Limit;
+use self::buckets::{Buckets, Limit};
 pub(crate) use self::configured::contradictions;
 pub(crate) use self::proxies::{EXPECTED_PROXY, Network, Proxies};
 use crate::Principal;
@@ -29,8 +28,28 @@ const FAILURES: Rate = Rate::per_second(10).burst(100);
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RateOptions {
     pub(crate) all: Option<Rate>,
+    pub(crate) per_tenant: Option<Rate>,
     pub(crate) total: Option<Rate>,
     pub(crate) failures: Option<Rate>,
+}
+
+/// The limits against which a request to one route counts, apart from the total.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RouteLimits {
+    /// Each caller or address has its own buckets.
+    per_client: Vec<Limit>,
+    /// The callers of a tenant share their buckets.
+    per_tenant: Vec<Limit>,
+}
+
+impl RouteLimits {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.per_client.is_empty() && self.per_tenant.is_empty()
+    }
+
+    pub(crate) fn limits_tenants(&self) -> bool {
+        !self.per_tenant.is_empty()
+    }
 }
 
 /// Callers and addresses have separate tables, so that a flood of addresses cannot displace the bucket of a caller.
@@ -38,17 +57,20 @@ pub(crate) struct RateLimiter {
     host: Arc<dyn Host>,
     proxies: Proxies,
     /// For all routes together.
-    pub(crate) all: Option<Limit>,
+    pub(crate) of_all_routes: RouteLimits,
     /// For all routes and all clients together.
     pub(crate) total: Option<Limit>,
     /// For credentials that were wrong in a costly check. Only these can stop the checks for a whole address.
     failures: Limit,
     /// For all other wrong credentials, such as a revoked key that a forgotten program still sends.
     cheap_failures: Limit,
-    /// The number of limits, which is also the next id.
-    limits: AtomicU32,
+    /// The number of limits per client, which is also the next id.
+    client_limits: AtomicU32,
+    /// As `client_limits`, per tenant.
+    tenant_limits: AtomicU32,
     /// By id and tenant.
     callers: Arc<Buckets<CallerKey>>,
+    tenants: Arc<Buckets<Arc<str>>>,
     addresses: Arc<Buckets<Option<IpAddr>>>,
     failed: Arc<Buckets<Option<IpAddr>>>,
     /// Has only the bucket of the total, under no address.
@@ -59,28 +81,58 @@ type CallerKey = (Arc<str>, Option<Arc<str>>);
 
 impl RateLimiter {
     pub(crate) fn new(host: &Arc<dyn Host>, options: RateOptions, proxies: Proxies) -> Self {
+        let first_limit = |rate: Option<Rate>| Vec::from_iter(rate.map(|rate| Limit::new(0, rate)));
         Self {
             host: Arc::clone(host),
             proxies,
-            all: options.all.map(|rate| Limit::new(0, rate)),
+            of_all_routes: RouteLimits {
+                per_client: first_limit(options.all),
+                per_tenant: first_limit(options.per_tenant),
+            },
             total: options.total.map(|rate| Limit::new(0, rate)),
             failures: Limit::new(0, options.failures.unwrap_or(FAILURES)),
             cheap_failures: Limit::new(1, options.failures.unwrap_or(FAILURES)),
-            limits: AtomicU32::new(options.all.is_some().into()),
+            client_limits: AtomicU32::new(options.all.is_some().into()),
+            tenant_limits: AtomicU32::new(options.per_tenant.is_some().into()),
             callers: Arc::default(),
+            tenants: Arc::default(),
             addresses: Arc::default(),
             failed: Arc::default(),
             everyone: Buckets::default(),
         }
     }
 
-    /// A limit with buckets of its own.
-    pub(crate) fn add(&self, rate: Rate) -> Limit {
-        Limit::new(self.limits.fetch_add(1, Ordering::Relaxed), rate)
+    /// Adds limits with buckets of their own to `limits`.
+    pub(crate) fn add(
+        &self,
+        limits: &mut RouteLimits,
+        per_client: Option<Rate>,
+        per_tenant: Option<Rate>,
+    ) {
+        let next = |ids: &AtomicU32, rate| Limit::new(ids.fetch_add(1, Ordering::Relaxed), rate);
+        limits.per_client.extend(per_client.map(|rate| next(&self.client_limits, rate)));
+        limits.per_tenant.extend(per_tenant.map(|rate| next(&self.tenant_limits, rate)));
     }
 
     /// Counts a request against all `limits`, or against none if one is exhausted.
+    ///
+    /// The tenant comes last, so a caller beyond its own rate takes nothing from its colleagues.
     pub(crate) fn count(
+        &self,
+        limits: &RouteLimits,
+        caller: Option<&Principal>,
+        request: &Parts,
+    ) -> Result<(), AccessError> {
+        self.count_for_client(&limits.per_client, caller, request)?;
+        let Some(tenant) = limited_tenant(limits, caller) else { return Ok(()) };
+        let taken = self.tenants.take(&limits.per_tenant, tenant, self.host.now());
+        if taken.is_err() {
+            self.give_back_to_client(&limits.per_client, caller, request);
+        }
+        taken.map_err(tenant_exceeded)
+    }
+
+    fn count_for_client(
         &self,
         limits: &[Limit],
         caller: Option<&Principal>,
@@ -102,7 +154,14 @@ impl RateLimiter {
     }
 
     /// Undoes a [`count`](Self::count), for a request that a limit of the whole node has refused.
-    fn give_back(&self, limits: &[Limit], caller: Option<&Principal>, request: &Parts) {
+    fn give_back(&self, limits: &RouteLimits, caller: Option<&Principal>, request: &Parts) {
+        self.give_back_to_client(&limits.per_client, caller, request);
+        if let Some(tenant) = limited_tenant(limits, caller) {
+            self.tenants.give_back(&limits.per_tenant, tenant);
+        }
+    }
+
+    fn give_back_to_client(&self, limits: &[Limit], caller: Option<&Principal>, request: &Parts) {
         if limits.is_empty() {
             return;
         }
@@ -120,7 +179,7 @@ impl RateLimiter {
     /// total refuses gets its own tokens back.
     pub(crate) fn count_with_total(
         &self,
-        limits: &[Limit],
+        limits: &RouteLimits,
         caller: Option<&Principal>,
         request: &Parts,
     ) -> Result<(), AccessError> {
@@ -136,7 +195,7 @@ impl RateLimiter {
     /// total with requests that are refused later.
     pub(crate) fn give_back_with_total(
         &self,
-        limits: &[Limit],
+        limits: &RouteLimits,
         caller: Option<&Principal>,
         request: &Parts,
     ) {
@@ -176,7 +235,10 @@ impl RateLimiter {
 
     /// Adds the tables that are in use to the health and the metrics of `node`.
     pub(crate) fn report_to(&self, node: &Node, has_callers: bool) {
-        if self.limits.load(Ordering::Relaxed) > 0 {
+        if self.tenant_limits.load(Ordering::Relaxed) > 0 {
+            self.tenants.report_to(node, "rate limits of tenants");
+        }
+        if self.client_limits.load(Ordering::Relaxed) > 0 {
             self.callers.report_to(node, "rate limits of callers");
             self.addresses.report_to(node, "rate limits of addresses");
         }
@@ -184,6 +246,15 @@ impl RateLimiter {
             self.failed.report_to(node, "addresses with failed authentications");
         }
     }
+}
+
+/// The tenant of `caller`, if a limit applies to it.
+fn limited_tenant<'a>(limits: &RouteLimits, caller: Option<&'a Principal>) -> Option<&'a Arc<str>> {
+    if limits.limits_tenants() { caller?.tenant.as_ref() } else { None }
+}
+
+fn tenant_exceeded((rate, wait): buckets::RateExceeded) -> AccessError {
+    AccessError::RateLimited(format!("the callers of this tenant have exceeded its {rate}"), wait)
 }
 
 fn total_exceeded((rate, wait): buckets::RateExceeded) -> AccessError {
@@ -209,7 +280,8 @@ mod tests {
     async fn no_number_of_addresses_takes_the_bucket_of_a_caller() {
         let host: Arc<dyn Host> = Arc::new(TokioHost::current());
         let limiter = RateLimiter::new(&host, RateOptions::default(), Proxies::default());
-        let limits = [limiter.add(Rate::per_hour(1))];
+        let mut limits = RouteLimits::default();
+        limiter.add(&mut limits, Some(Rate::per_hour(1)), None);
         let (mut request, ()) = Request::new(()).into_parts();
         let rejected = (0..100_010).filter(|number| {
             let address = SocketAddr::from((Ipv4Addr::from_bits(*number), 1));

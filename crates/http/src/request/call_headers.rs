@@ -18,10 +18,6 @@ const CORRELATION_BYTES_MAX: usize = 255;
 /// The wait for a saga with `respond-async`. The saga's start must be recorded within it.
 const ASYNC_WAIT: Duration = Duration::from_secs(1);
 
-/// The owner of the idempotency keys of anonymous requests, on a server with callers. It separates them from the
-/// program's own keys. The name is persisted, and cannot collide with a caller id, since ids have no blanks.
-pub(crate) const ANONYMOUS: &str = "anonymous caller";
-
 /// All anonymous requests share one key space, so a key must be hard to guess.
 pub(crate) const ANONYMOUS_KEY_BYTES_MIN: usize = 16;
 
@@ -93,9 +89,13 @@ impl CallHeaders {
         &mut self.context
     }
 
-    /// Marks a request without a credential, on a server with callers.
-    pub(crate) fn set_anonymous(&mut self) {
-        self.context.key_owner = Some(ANONYMOUS.into());
+    pub(crate) fn has_principal(&self) -> bool {
+        self.context.principal.as_deref().is_some_and(|principal| !principal.is_empty())
+    }
+
+    /// Marks the request of a guest. `key_owner` separates its idempotency key from those of the program.
+    pub(crate) fn set_guest(&mut self, key_owner: &str) {
+        self.context.key_owner = Some(key_owner.into());
         self.has_context = true;
         if self.context.key.as_ref().is_some_and(|key| key.len() < ANONYMOUS_KEY_BYTES_MIN) {
             let detail = "must have at least 16 characters without a credential; use a UUID";
@@ -141,7 +141,7 @@ impl CallHeaders {
         self.context.trace.map(|trace| trace.trace_id)
     }
 
-    /// Generates a random key for a saga without a key and without a caller, since only the key protects its answer.
+    /// Generates a random key for a saga without a key and without a caller, since all such requests share their keys.
     /// The node would otherwise derive the key from the call id, which other clients can guess.
     /// A shard does so for callers too, since it would not learn the key that another shard derives.
     pub(crate) fn generate_saga_key(&mut self, is_shard: bool) -> Result<(), Fault> {

@@ -31,10 +31,17 @@ pub(crate) fn answer_path(operation: &str) -> String {
 }
 
 /// The key is in the query string, since clients and proxies change a path with `..` or `%2F`.
-pub(crate) fn accepted(path: &str, key: &str, request: &Parts) -> Result<Response, Fault> {
+/// Only a guest has a `token`.
+pub(crate) fn accepted(
+    path: &str,
+    key: &str,
+    token: Option<&str>,
+    request: &Parts,
+) -> Result<Response, Fault> {
     let nest = request.extensions.get::<NestedPath>().map(NestedPath::as_str);
     let nest = nest.filter(|nest| !nest.contains('{')).unwrap_or_default().trim_end_matches('/');
-    let location = format!("{nest}{path}?key={}", encoded(key));
+    let token = token.map(|token| format!("&token={}", encoded(token))).unwrap_or_default();
+    let location = format!("{nest}{path}?key={}{token}", encoded(key));
     let location = add_forwarded_prefix(location, &request.headers);
     let code = FaultCode::SagaRunning;
     let body = SagaAccepted { code: code.as_str(), key: key.to_owned(), location };

@@ -14,6 +14,7 @@ use super::errors::styled;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
+use super::tenant_faults::tenant_faults;
 use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
 use crate::admin::who_am_i::About;
@@ -107,6 +108,7 @@ impl Routes {
         access: &Access,
         mut faults: Vec<String>,
     ) -> Result<[String; 2], RoutesError> {
+        tenant_faults(self, access, &mut faults);
         fill_tenant_fields(self, access, &mut faults);
         for ErasedRoute { operation, .. } in &self.routes {
             policy_faults(operation, access, &mut faults);

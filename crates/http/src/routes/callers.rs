@@ -13,7 +13,6 @@ use crate::auth::callers;
 use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
-use crate::auth::shared_keys::GuestKeys;
 use crate::auth::slots::Slots;
 use crate::{Authentication, Rate};
 
@@ -40,6 +39,9 @@ impl Routes {
     ///
     /// Every route then needs a caller, unless it is [open](crate::Route::open). OpenAPI needs a caller or the
     /// admin token. Metrics and status need an operator, or a caller with the grant `catga:metrics`. Probes stay open.
+    ///
+    /// Callers with tenants need a node with `.separate_tenants()`. There a caller without a tenant gets 403, except at
+    /// routes that are open, for operators, or for [any tenant](crate::Route::any_tenant).
     ///
     /// A page of another origin can make a browser send a form or an empty `POST` with the user's cookie or certificate
     /// (CSRF). So the server responds 403 if `Sec-Fetch-Site` shows another origin, and the request has no header that
@@ -77,6 +79,8 @@ impl Routes {
     /// Lets a server without [callers](Self::callers) listen beyond this machine: the routes are for anyone who reaches
     /// them, or a proxy or a layer authenticates their clients. `HTTP_PUBLIC=true` says the same without a new build.
     ///
+    /// The `Location` of a saga then has a token, without which a client that has no principal gets 404.
+    ///
     /// ```
     /// let behind_a_gateway = catga_http::Routes::new("Shop").public();
     /// ```
@@ -113,7 +117,8 @@ impl Routes {
     /// [`events_where`](Self::events_where). [`any_tenant`](crate::Route::any_tenant) exempts a route. Call it again if
     /// some messages use another name.
     ///
-    /// It is an error at the start if no message has the field. So is a route that is not exempt, if it
+    /// The node needs `.separate_tenants()`. It is an error at the start if no message has the field. So is a route that
+    /// is not exempt, if it
     /// - has the field and is for operators, or is open without a `tenant_is` of its own,
     /// - has the field in a nested type, hidden from its schema, or in another spelling, such as `tenant_id` for `tenant`,
     /// - serves events, and its query lacks the field.
@@ -154,9 +159,26 @@ impl Routes {
     /// Limits the requests to all routes together per caller, or per address for anonymous requests. Further requests
     /// get 429 with `Retry-After`. Each node counts independently. Probes and operators are not limited.
     ///
-    /// [`total_rate`](Self::total_rate) limits all clients together.
+    /// [`rate_per_tenant`](Self::rate_per_tenant) and [`total_rate`](Self::total_rate) limit several clients together.
     pub fn rate(mut self, rate: Rate) -> Self {
         self.access.rates.all = Some(rate);
+        self
+    }
+
+    /// As [`rate`](Self::rate), for the callers of each tenant together. It needs callers with tenants. Guests and
+    /// callers without a tenant do not count.
+    ///
+    /// A request does not count if its caller's own rate refuses it. Set that rate too, or one caller can use up the
+    /// rate of its tenant.
+    ///
+    /// ```
+    /// # use catga_http::{Authenticator, Rate, Routes};
+    /// # fn routes(log_in: impl Authenticator) -> Routes {
+    /// Routes::new("Billing").callers(log_in).rate(Rate::per_second(20)).rate_per_tenant(Rate::per_second(200))
+    /// # }
+    /// ```
+    pub fn rate_per_tenant(mut self, rate: Rate) -> Self {
+        self.access.rates.per_tenant = Some(rate);
         self
     }
 
@@ -176,6 +198,9 @@ impl Routes {
 
     /// As [`merge`](Self::merge), for routes that need no caller. A wrong credential is rejected only by handlers
     /// that take a [`Caller`](crate::Caller), so a login page loads after a session has ended.
+    ///
+    /// For a request without a caller, a key that a handler sets is the program's. So do not pass on a guest's
+    /// `Idempotency-Key` here: serve that command with an [open](crate::Route::open) route.
     pub fn merge_open(mut self, router: Router<Node>) -> Self {
         self.open_others.push(router);
         self
@@ -261,10 +286,14 @@ impl AccessOptions {
                 .unwrap_or_else(|| format!("`Routes::failed_authentications` {NEEDS_CALLERS}")),
         );
         check(
+            !has_callers && self.rates.per_tenant.is_some(),
+            &format!("`Routes::rate_per_tenant` {NEEDS_CALLERS}"),
+        );
+        check(
             self.concurrent_requests == Some(0),
             "`Routes::concurrent_requests(0)` admits no request; the limit must be at least 1",
         );
-        let rates = [self.rates.all, self.rates.total, self.rates.failures];
+        let rates = [self.rates.all, self.rates.per_tenant, self.rates.total, self.rates.failures];
         faults.extend(rates.into_iter().flatten().filter_map(Rate::fault));
         if settings.principal.is_some() && node.cluster().trusts_network() {
             tracing::warn!(
@@ -304,6 +333,8 @@ impl AccessOptions {
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),
+            is_public: self.is_public || settings.is_public,
+            has_tenants: node.has_tenants(),
             has_layers,
             hides_reasons: settings.hides_reasons,
             has_calls,
@@ -311,7 +342,6 @@ impl AccessOptions {
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
             exposures: FindingStore::new(node.host().clone()),
-            guest_keys: GuestKeys::default(),
         })
     }
 }

@@ -5,7 +5,6 @@
 #![warn(clippy::too_many_lines)]
 
 mod exchange;
-mod guest;
 mod live;
 mod reading;
 mod saga;
@@ -21,6 +20,7 @@ use axum::http::header::ETAG;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
+use catga_core::key_owners::{FORMER_PROGRAM, GUEST};
 use catga_core::{
     CatchPanic, CurrentCall, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
 };
@@ -39,7 +39,7 @@ use crate::openapi::operation::Operation;
 use crate::openapi::route_path::without_names;
 use crate::request::body;
 use crate::request::body::BodyError;
-use crate::request::call_headers::{ANONYMOUS, CallHeaders};
+use crate::request::call_headers::CallHeaders;
 use crate::request::coding;
 use crate::request::coding::CodingError;
 use crate::request::fields::Fields;
@@ -50,7 +50,6 @@ use crate::response::location::set_location;
 use crate::response::page;
 use crate::response::problem::{Problem, Rejected};
 use crate::response::reply::{VISIBLE, json_bytes, keep_private, set_position};
-use crate::response::saga_accepted::accepted;
 use crate::routes::Assembly;
 use crate::routes::streams::StreamLimiter;
 
@@ -80,6 +79,7 @@ pub(crate) struct Endpoint {
     guard: Arc<Guard>,
     caller_fields: CallerFields,
     has_optional_caller: bool,
+    admits_guests: bool,
     /// True if a reply links to its next page, which a link cannot request with a body.
     is_paged: bool,
     key_retention: Option<Duration>,
@@ -95,7 +95,7 @@ pub(crate) struct Endpoint {
 struct AnswerRoute {
     path: String,
     metrics: RouteMetrics,
-    /// Omits the route's rate limit, since fetching the answer starts no saga.
+    /// Omits the route's rate limits, since fetching the answer starts no saga.
     guard: Guard,
 }
 
@@ -158,9 +158,10 @@ impl Endpoint {
             body_wait: settings.body_wait,
             principal: policy.principal(settings.principal.as_ref()),
             errors: settings.errors.clone(),
-            guard: Arc::new(guard().limited_to(policy.rate)),
+            guard: Arc::new(guard().with_rates_of(policy)),
             caller_fields: policy.fields.clone(),
             has_optional_caller: policy.has_optional_caller(),
+            admits_guests: access.admits_guests(policy),
             is_paged: operation.is_paged && !operation.has_body,
             key_retention: operation.key_retention,
             keys: operation.is_command.then(|| {
@@ -284,12 +285,7 @@ impl Endpoint {
         if let Some(keys) = keys {
             keys.admit(headers.context()).await.map_err(CallError::Fault)?;
         }
-        let is_named = headers.context().principal.is_some();
-        let replied = if self.shares_keys() && !is_named && headers.has_key() {
-            Box::pin(self.call_as_guest(&mut *exchange, headers)).await.map_err(CallError::Fault)?
-        } else {
-            exchange.call(node, headers).await
-        };
+        let replied = exchange.call(node, headers).await;
         *report = replied.report;
         let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
         if let Some(keys) = keys
@@ -300,7 +296,8 @@ impl Endpoint {
         if let (Some(route), Some(report)) = (&self.saga, report)
             && is_running
         {
-            return self.accept_saga(&route.path, report, headers, parts).map_err(CallError::Fault);
+            let accepted = Box::pin(self.accept_saga(&route.path, report, headers, parts)).await;
+            return accepted.map_err(|fault| CallError::Fault(self.after_handler(fault)));
         }
         match replied.answer {
             Ok(()) => self.respond(&*exchange, parts).await,
@@ -309,18 +306,6 @@ impl Endpoint {
             }
             Err(failure) => Err(failure.into()),
         }
-    }
-
-    /// Tells the caller of a running saga where to ask for its answer.
-    fn accept_saga(
-        &self,
-        path: &str,
-        report: &Report,
-        headers: &CallHeaders,
-        parts: &Parts,
-    ) -> Result<Response, Fault> {
-        let generated = || self.observer.node.sagas().key_of_call(report.message_id).into();
-        accepted(path, &headers.context().key.clone().unwrap_or_else(generated), parts)
     }
 
     /// Authenticates and authorizes the request, and sets the caller of the call.
@@ -338,14 +323,17 @@ impl Endpoint {
         admitted.write_to(headers, &guard.access);
         if let Some(principal) = &self.principal {
             headers.set_principal(principal.read(&parts.headers));
-            if headers.context().owner_of_key().is_none()
-                && self.has_guests()
-                && !self.shares_keys()
-            {
-                headers.context_mut().key_owner = Some(ANONYMOUS.into());
+            if self.is_guest(headers) {
+                // Only the guests of a shard had their own keys in earlier releases.
+                let is_shard = self.observer.node.is_shard();
+                headers.set_guest(if is_shard { GUEST } else { FORMER_PROGRAM });
             }
         }
         Ok(admitted)
+    }
+
+    fn is_guest(&self, headers: &CallHeaders) -> bool {
+        self.admits_guests && !headers.has_principal()
     }
 
     async fn respond(&self, exchange: &dyn Exchange, parts: &Parts) -> Result<Response, CallError> {

@@ -80,7 +80,7 @@ impl EventRoute {
         Arc::new(Self {
             observer: assembly.observer.clone(),
             metrics: assembly.observer.route(&Method::GET, path, StatusCode::OK),
-            guard: Arc::new(guard.limited_to(policy.rate)),
+            guard: Arc::new(guard.with_rates_of(policy)),
             principal: policy.principal(assembly.settings.principal.as_ref()),
             errors: assembly.settings.errors.clone(),
             streams: assembly.streams(),
@@ -150,7 +150,7 @@ impl EventRoute {
         }
         let is_stream = request.method == Method::GET && sse::is_preferred(&request.headers);
         let request = if is_stream { detached(request) } else { request };
-        // `check` compares the tenants, so that a reader whom the query refuses causes no finding.
+        // `check` compares the tenants after each read, since another tenant may begin the stream meanwhile.
         let events = self.node().events().all_tenants().stream_named(stream.clone());
         let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, trace };
@@ -175,9 +175,19 @@ impl EventRoute {
 }
 
 impl AdmittedRequest {
-    /// Authorizes the reader by views that include the events `upto`, since these may create the stream or change its
-    /// owner.
+    /// Authorizes the reader for the events `upto`, by the route's query and by the tenant of the stream.
     async fn check(&self, upto: Option<Position>) -> Result<(), Problem> {
+        self.check_query(upto).await?;
+        if self.route.is_for_any_tenant {
+            return Ok(());
+        }
+        let events = self.route.node().events();
+        let admitted = events.check_tenant(&self.stream, &self.context).await;
+        admitted.map_err(|fault| self.problem(&fault))
+    }
+
+    /// Asks the query by views that include the events `upto`, since these may create the stream or change its owner.
+    async fn check_query(&self, upto: Option<Position>) -> Result<(), Problem> {
         let Self { route, request, admitted, context, trace, .. } = self;
         let Some(check) = &route.check else { return Ok(()) };
         let mut context = context.clone();
@@ -196,12 +206,7 @@ impl AdmittedRequest {
             let why = "the query that admits readers has read a view that lacks events; try again";
             return Err(self.problem(&Fault::new(FaultCode::PositionNotReached, why)));
         }
-        self.check_stream(&checked?).await?;
-        if route.is_for_any_tenant {
-            return Ok(());
-        }
-        let admitted = route.node().events().check_tenant(&self.stream, &self.context).await;
-        admitted.map_err(|fault| self.problem(&fault))
+        self.check_stream(&checked?).await
     }
 
     /// Fails if the query has decided about another stream that exists, whose key it has decoded from the same path.

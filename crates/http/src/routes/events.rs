@@ -43,6 +43,10 @@ impl Routes {
     }
 
     /// As [`events`](Self::events), for streams that are public: anybody may read them, also without a credential.
+    ///
+    /// On a node with tenants, a reader still gets only the streams of its own tenant, and those of an aggregate that
+    /// is `shared_by_tenants`. To publish the streams of all tenants, give [`events_where`](Self::events_where) a query
+    /// with [`open`](Route::open) and [`any_tenant`](Route::any_tenant).
     pub fn events_open<A: Aggregate>(mut self, path: &str) -> Self {
         let mut events = EventsOperation::of::<A>(path);
         events.policy.is_open = true;
@@ -53,6 +57,9 @@ impl Routes {
     /// As [`events`](Self::events), but only for callers whose reply to `query` passes `admits`. Any other reply gives
     /// 403, and a rejection becomes the response. The query's fields come from the path and the credential, and the
     /// options of its route apply.
+    ///
+    /// On a node with tenants, the stream of another tenant gives 403 whatever the reply is, unless the query's route
+    /// has [`any_tenant`](Route::any_tenant).
     ///
     /// The query runs before events are sent. If it reads a view that lacks them, the reader gets 503.
     ///

@@ -14,8 +14,16 @@ pub(super) fn policy_faults(operation: &Operation, access: &Access, faults: &mut
         let option = policy.opening_option();
         add(&format!("`.{option}()` contradicts `.for_operators()`; remove one"));
     }
-    if let Some(fault) = policy.rate.and_then(Rate::fault) {
+    for fault in [policy.rate, policy.rate_per_tenant].into_iter().flatten().filter_map(Rate::fault)
+    {
         add(&fault);
+    }
+    if policy.rate_per_tenant.is_some() {
+        if policy.is_anonymous {
+            add("`.anonymous()` contradicts `.rate_per_tenant(…)`; remove one");
+        } else if access.callers.is_none() {
+            add(&format!("`.rate_per_tenant(…)` {NEEDS_CALLERS}"));
+        }
     }
     let given = [
         (!policy.grants.is_empty()).then_some(("needs", None)),

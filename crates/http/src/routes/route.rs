@@ -183,6 +183,9 @@ impl<M: catga_core::Request> Route<M> {
     /// Serves requests without a credential too, on a server with [callers](crate::Routes::callers). A wrong
     /// credential is still rejected, which [`anonymous`](Self::anonymous) avoids.
     ///
+    /// All guests share their idempotency keys, so a key needs at least 16 characters. The `Location` of a guest's saga
+    /// has a token, without which it gives 404.
+    ///
     /// A public page may show more to a user. Give its query a field such as `viewer: Option<Uuid>`, and add
     /// [`caller_is`](Self::caller_is). The field cannot be in the path. It is `None` for a guest and for the admin
     /// token, and the handler must then show only public data. OpenAPI lists the credentials as optional.
@@ -240,11 +243,17 @@ impl<M: catga_core::Request> Route<M> {
         self
     }
 
-    /// Exempts the route from [`Routes::tenant_field`](crate::Routes::tenant_field): the client chooses the tenant.
+    /// Frees the route from the tenant of its caller, on a node with `.separate_tenants()`:
+    ///
+    /// - It admits callers without a tenant.
+    /// - The client may fill a field such as `tenant`, which is otherwise an error at the start.
+    ///   [`Routes::tenant_field`](crate::Routes::tenant_field) does not apply.
+    /// - A route of [events](crate::Routes::events_where) serves the streams of all tenants.
+    ///
     /// Restrict such a route with [`needs`](Self::needs) or [`for_operators`](Self::for_operators).
     ///
-    /// The call still has the tenant of its caller. To act for another tenant, its handler sends a command with
-    /// `.tenant(…)`.
+    /// The call still has the tenant of its caller, or none. To act for a tenant, its handler calls `tx.for_tenant(…)`
+    /// if it has none, sends a command with `.tenant(…)`, or reads with `.of_tenant(…)`.
     pub fn any_tenant(mut self) -> Self {
         self.options.policy.is_for_any_tenant = true;
         self
@@ -254,6 +263,13 @@ impl<M: catga_core::Request> Route<M> {
     /// routes](crate::Routes::rate) applies too.
     pub fn rate(mut self, rate: Rate) -> Self {
         self.options.policy.rate = Some(rate);
+        self
+    }
+
+    /// Limits the requests to this route for the callers of each tenant together. The [rate of all
+    /// routes](crate::Routes::rate_per_tenant) applies too.
+    pub fn rate_per_tenant(mut self, rate: Rate) -> Self {
+        self.options.policy.rate_per_tenant = Some(rate);
         self
     }
 

@@ -4,13 +4,12 @@ use super::Routes;
 use crate::auth::access::{Access, NEEDS_CALLERS};
 use crate::openapi::operation::Operation;
 
+const WAY_OUT: &str = "or add `.any_tenant()` if the client may choose the tenant";
+
 /// Applies the declared fields to the routes, and adds the errors to `faults`.
 pub(super) fn fill_tenant_fields(routes: &mut Routes, access: &Access, faults: &mut Vec<String>) {
     let declared = &routes.tenant_fields;
-    if declared.is_empty() {
-        return;
-    }
-    if access.callers.is_none() {
+    if !declared.is_empty() && access.callers.is_none() {
         faults.push(format!("`Routes::tenant_field` {NEEDS_CALLERS}"));
         return;
     }
@@ -19,7 +18,11 @@ pub(super) fn fill_tenant_fields(routes: &mut Routes, access: &Access, faults: &
     let mut unused: Vec<_> = declared.iter().collect();
     for (operation, admits_readers) in messages.chain(checks) {
         unused.retain(|name| !operation.fields.by_name.contains_key(*name));
-        if let Err(why) = fill(operation, declared, admits_readers) {
+        let mut checked = fill(operation, declared, admits_readers);
+        if checked.is_ok() && access.has_tenants {
+            checked = refuse_tenant_of_client(operation);
+        }
+        if let Err(why) = checked {
             faults.push(format!("{} {}: {why}", operation.method, operation.path));
         }
     }
@@ -34,7 +37,7 @@ fn fill(
     declared: &[String],
     admits_readers: bool,
 ) -> Result<(), String> {
-    const WAY_OUT: &str = "or add `.any_tenant()` if the client may choose the tenant";
+    let Some(first) = declared.first() else { return Ok(()) };
     let Operation { policy, fields, annotated_fields, message, schema, .. } = operation;
     if policy.is_for_any_tenant {
         return match &policy.fields.tenant {
@@ -63,27 +66,50 @@ fn fill(
     if is_explicit {
         return Ok(());
     }
-    let plain = |name: &str| {
-        let name = name.replace(['_', '-'], "").to_lowercase();
-        name.strip_suffix("id").unwrap_or(&name).to_owned()
-    };
     let is_alike = |name: &String| declared.iter().any(|it| plain(it) == plain(name));
-    let (name, filled) = (&declared[0], policy.fields.tenant.as_deref());
+    let filled = policy.fields.tenant.as_deref();
     let hidden = annotated_fields.iter().map(ToString::to_string).find(is_alike);
     if let (Some(hidden), None) = (hidden, filled) {
         return Err(format!(
             "no tenant would fill `{hidden}` of `{message}`, which an attribute hides or renames; make it a plain \
-             field `{name}`, {WAY_OUT}"
+             field `{first}`, {WAY_OUT}"
         ));
     }
     match schema.field_names(filled.as_slice()).into_iter().find(is_alike) {
         Some(alike) => Err(format!(
-            "the client would set `{alike}` within `{message}`; keep the tenant only in a field `{name}` of the \
+            "the client would set `{alike}` within `{message}`; keep the tenant only in a field `{first}` of the \
              message itself that its schema shows, {WAY_OUT}"
         )),
         None if admits_readers && filled.is_none() => Err(format!(
-            "`{message}` would admit readers of any tenant; give it a field `{name}`, {WAY_OUT}"
+            "`{message}` would admit readers of any tenant; give it a field `{first}`, {WAY_OUT}"
         )),
         None => Ok(()),
     }
+}
+
+/// Fails if the client would set a field with a name such as `tenant`, which the program has not declared.
+fn refuse_tenant_of_client(operation: &Operation) -> Result<(), String> {
+    let Operation { policy, annotated_fields, message, schema, .. } = operation;
+    if policy.is_for_any_tenant {
+        return Ok(());
+    }
+    let filled: Vec<_> = policy.fields.names().collect();
+    let mut names = schema.field_names(&filled);
+    if policy.fields.tenant.is_none() {
+        // An attribute may give the field another name in JSON.
+        names.extend(annotated_fields.iter().map(ToString::to_string));
+    }
+    match names.into_iter().find(|name| plain(name) == "tenant") {
+        Some(name) => Err(format!(
+            "the client would set `{name}` within `{message}`; keep the tenant only in a field of the message itself, \
+             and fill that with `Routes::tenant_field(\"{name}\")` or `.tenant_is(\"{name}\")`, {WAY_OUT}"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What `tenant`, `Tenant`, `tenant_id` and `tenantId` have in common.
+fn plain(name: &str) -> String {
+    let name = name.replace(['_', '-'], "").to_lowercase();
+    name.strip_suffix("id").unwrap_or(&name).to_owned()
 }

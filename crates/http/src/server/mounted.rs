@@ -5,7 +5,7 @@ use axum::routing::Route;
 use catga_runtime::Node;
 use tower::layer::layer_fn;
 
-use super::from_env;
+use super::{from_env, unread_settings};
 use crate::admin::page::DashboardOptions;
 use crate::admin::{self, BackupDirectory};
 use crate::routes::{RouteSettings, merged};
@@ -29,7 +29,8 @@ impl Routes {
     /// ```
     ///
     /// # Errors
-    /// All invalid routes at once.
+    /// All invalid routes at once. Or settings that were given and that the node has not read, such as a `catga.toml`
+    /// without `.config(…)` on its builder.
     pub fn into_router(self, node: Node) -> Result<Router, RoutesError> {
         let (router, unreserved) = self.mount(node, None)?;
         merged(vec![unreserved, router])
@@ -52,7 +53,7 @@ impl Routes {
     /// ```
     ///
     /// # Errors
-    /// When routes are invalid or conflict with those of `own`, or when they have a [fallback](Self::fallback).
+    /// As for `into_router`. Also when routes conflict with those of `own`, or have a [fallback](Self::fallback).
     pub fn merge_into(self, own: Router, node: Node) -> Result<Router, RoutesError> {
         if self.has_fallback() {
             let why = "`merge_into` keeps the fallback of its router; remove `Routes::fallback`";
@@ -66,6 +67,8 @@ impl Routes {
     /// Returns the router, and one that leads to its unreserved routes.
     fn mount(self, node: Node, outer: Option<Router>) -> Result<(Router, Router), RoutesError> {
         let routes = self.configured(&node).map_err(RoutesError)?;
+        unread_settings::check(&node, routes.knows_callers())
+            .map_err(|error| RoutesError(vec![error.to_string()]))?;
         // Only a warning, since a variable such as `ADMIN_TOKEN` may belong to the program.
         let settings = of_operators(&node).unwrap_or_else(|error| {
             tracing::warn!(%error, "there are no operator routes");

@@ -48,6 +48,7 @@ impl Server {
             proxies,
             tls,
             backups,
+            is_public: matches!(all.http.public.or_built_in(), Ok(true)),
             ..RouteSettings::default()
         })
     }
@@ -79,10 +80,7 @@ impl Server {
         };
         let knows_callers = routes.knows_callers();
         unread_settings::warn_of_invisible_characters();
-        if !knows_callers {
-            unread_settings::check(&node)?;
-        }
-        unread_settings::check_without_config(&node)?;
+        unread_settings::check(&node, knows_callers)?;
         let planned = match address.or(node.listening_at()) {
             Some(address) => address,
             None => from_env::address(http)?,

@@ -15,8 +15,16 @@ use crate::ServeError;
 const OF_CALLERS: [(&str, &str, &str); 2] =
     [("httptokens", "TOKENS", "ISSUER"), ("httpapikeys", "API_KEYS", "FILE")];
 
+/// Fails if a setting was given, and has no effect on `node` or its routes.
+pub(super) fn check(node: &Node, knows_callers: bool) -> Result<(), ServeError> {
+    if !knows_callers {
+        check_without_callers(node)?;
+    }
+    check_without_config(node)
+}
+
 /// For a server without callers: fails if a variable was meant to configure them.
-pub(super) fn check(node: &Node) -> Result<(), ServeError> {
+fn check_without_callers(node: &Node) -> Result<(), ServeError> {
     let is_configured = node.configured_settings().is_some();
     let meant = names().find_map(|name| Some((setting_of_callers(visible_name(&name))?, name)));
     if let Some((meant, name)) = meant {
@@ -53,7 +61,7 @@ pub(super) fn warn_of_invisible_characters() {
 }
 
 /// Fails if the node has no configuration, and a setting was given that only a configuration applies.
-pub(super) fn check_without_config(node: &Node) -> Result<(), ServeError> {
+fn check_without_config(node: &Node) -> Result<(), ServeError> {
     if node.configured_settings().is_some() {
         return Ok(());
     }

@@ -48,7 +48,8 @@ async fn settings_change_only_the_options_that_they_name() {
     let tokens = Tokens::of("https://former.invalid", "store").tenant("org").prefix("web:");
     let routes = routes().callers(tokens).rate(Rate::per_hour(1).burst(50));
     let toml = format!("http.tokens.issuer = '{}'\nhttp.rate.burst = 1", issuer.url);
-    let served = Served::start_with(configured(&toml), routes, |server| server).await;
+    let builder = configured(&toml).separate_tenants();
+    let served = Served::start_with(builder, routes, |server| server).await;
     let send = async |claims| {
         served.get("/me", &[("authorization", &bearer(&issuer.url, 1, &claims))]).await
     };

@@ -281,7 +281,7 @@ async fn the_last_event_of_a_stream_has_the_programs_body() {
         get::<Unshipped>().operation("MayRead"),
         |_| true,
     );
-    let builder = builder().service(|node| Shipping(node.states()));
+    let builder = builder().separate_tenants().service(|node| Shipping(node.states()));
     let served = Served::start_with(builder, routes, |server| server).await;
     let ann = ("x-user", "ann,acme");
     for suffix in ["", "/events"] {

@@ -1,11 +1,12 @@
-//! What a server with `Routes::principal` does with requests that one with callers refuses.
+//! What a request without a principal reaches.
 
 use catga::prelude::*;
-use catga::{Call, Context, Layer, Settled};
+use catga::{Call, Layer, Settled};
 use catga_http::{Routes, post};
 use utoipa::ToSchema;
 
 use crate::app::{TestApp, TestResponse};
+use crate::store::{Place, Served, Track, by_header};
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "pay")]
@@ -46,7 +47,7 @@ impl Shop {
 }
 
 const ANN: (&str, &str) = ("x-user", "ann");
-const KEYED: [&str; 3] = ["POST /pay", "POST /ship", "GET /catga/sagas/Ship?key=KEY"];
+const KEY: &str = "renewal-2026-12-cy";
 
 async fn start() -> TestApp {
     let routes = Routes::new("Shop")
@@ -58,51 +59,82 @@ async fn start() -> TestApp {
     TestApp::new(Catga::builder().service(|_| Shop).start().await.expect("it starts"), routes)
 }
 
-async fn as_program(app: &TestApp, key: &str, context: Context) {
-    app.node.send(Pay {}).context(context.clone()).key(key).await.expect("paid");
-    app.node.send(Ship {}).context(context).key(key).await.expect("shipped");
-}
-
 async fn as_guest(app: &TestApp, line: &str, key: &str) -> TestResponse {
-    app.send(&line.replace("KEY", key), &[("idempotency-key", key)], "").await
+    app.send(line, &[("idempotency-key", key)], "").await
 }
 
-fn findings(app: &TestApp) -> Vec<&'static str> {
-    app.node.health().findings.iter().map(|it| it.code).collect()
+async fn payments(app: &TestApp) -> usize {
+    app.node.events().of::<Paid>().page(9).await.expect("read").events.len()
 }
 
 #[tokio::test]
-async fn a_guest_gets_no_answer_of_what_a_handler_has_sent_for_a_principal() {
+async fn a_guest_gets_no_answer_of_the_program() {
     let app = start().await;
-    let mut ann = Context::default();
-    ann.principal = Some("ann".into());
-    as_program(&app, "o-17", catga_core::CurrentCall::of(&ann).enter(Context::current)).await;
-    for (line, status) in KEYED.into_iter().zip([400, 400, 404]) {
-        assert_eq!(as_guest(&app, line, "o-17").await.status, status, "{line}");
+    app.node.send(Pay {}).key(KEY).await.expect("paid");
+    app.node.send(Ship {}).key(KEY).await.expect("shipped");
+    for line in ["POST /pay", "POST /ship"] {
+        assert_eq!(as_guest(&app, line, KEY).await.json()["code"], "wrong-state", "{line}");
     }
+    let answer = app.send(&format!("GET /catga/sagas/Ship?key={KEY}"), &[], "").await;
+    assert_eq!(answer.status, 404);
+    assert_eq!(payments(&app).await, 1);
 }
 
 #[tokio::test]
-async fn a_guessed_key_of_the_program_is_a_finding() {
-    for line in KEYED {
-        let app = start().await;
-        as_program(&app, "renewal-2026-12-cy", Context::default()).await;
-        assert_eq!(as_guest(&app, line, "renewal-2026-12-cy").await.status, 204);
-        assert_eq!(findings(&app), ["key-guessable"], "{line}");
+async fn a_guest_cannot_use_up_a_key_of_the_program() {
+    let app = start().await;
+    for _ in 0..2 {
+        assert_eq!(as_guest(&app, "POST /pay", KEY).await.status, 204);
     }
+    assert_eq!(payments(&app).await, 1);
+    app.node.send(Pay {}).key(KEY).await.expect("paid");
+    assert_eq!(payments(&app).await, 2);
 }
 
 #[tokio::test]
-async fn own_keys_and_stored_random_keys_run_once_and_are_no_finding() {
-    let (app, stored) = (start().await, "7b0c1a52-93de-4f6a-8c11-5e2d7a90b3f4");
-    as_program(&app, stored, Context::default()).await;
-    for key in [stored, "own", "own"] {
-        for line in KEYED {
-            assert_eq!(as_guest(&app, line, key).await.status, 204, "{line} {key}");
+async fn only_the_key_of_a_guest_must_be_long() {
+    let app = start().await;
+    let short = as_guest(&app, "POST /pay", "o-17").await;
+    assert!(short.errors()[0].contains("at least 16 characters"));
+    assert_eq!(app.send("POST /pay", &[ANN, ("idempotency-key", "o-17")], "").await.status, 204);
+}
+
+#[tokio::test]
+async fn the_location_of_a_guests_saga_needs_its_token() {
+    let routes = || Routes::new("").open_api_page().route("/track", post::<Track>().open());
+    for routes in [routes().callers(by_header), routes().principal(|_| None), routes().public()] {
+        let served = Served::start(routes).await;
+        let place = r#"{"customer":"cy","tenant":"","item":"tea"}"#;
+        let place: Place = serde_json::from_str(place).expect("a command");
+        let placed = serde_json::json!(served.node.send(place).await.expect("placed"));
+        let order = placed["order"].as_str().expect("an id");
+        let begin = async |key| {
+            let headers = [("idempotency-key", key), ("prefer", "respond-async")];
+            let body = format!(r#"{{"order":"{order}"}}"#);
+            let begun = served.send("POST /track", &headers, &body).await;
+            begun.header("location").expect("it goes on").to_owned()
+        };
+        let location = begin(KEY).await;
+        assert_eq!(begin(KEY).await, location, "a retry gets the same token");
+        assert_eq!(served.get(&location, &[]).await.header("location"), Some(&*location));
+
+        let other = begin("renewal-2026-12-bob").await;
+        let (_, other_token) = other.split_once("&token=").expect("a token");
+        let (by_key, _) = location.split_once("&token=").expect("a token");
+        served.ship(order).await;
+        let unknown = served.get("/catga/sagas/Track?key=unknown", &[]).await.problem();
+        assert_eq!(unknown.0, 404);
+        for token in [String::new(), "&token=".to_owned(), format!("&token={other_token}")] {
+            let got = served.get(&format!("{by_key}{token}"), &[]).await;
+            assert_eq!(got.problem(), unknown, "{token}");
         }
+        let answer = served.get(&location, &[("prefer", "wait=30")]).await;
+        assert_eq!(answer.json(), format!("shipped {order}"));
+
+        let document = served.get("/openapi.json", &[]).await.json();
+        let parameters = &document["paths"]["/catga/sagas/Track"]["get"]["parameters"];
+        assert_eq!(parameters[1]["name"], "token");
     }
-    let paid = app.node.events().of::<Paid>().page(9).await.expect("read");
-    assert_eq!((paid.events.len(), findings(&app)), (2, vec![]));
 }
 
 struct UsersOnly;
@@ -137,17 +169,7 @@ async fn a_command_that_any_page_can_send_with_a_cookie_is_refused() {
     let headers = [ANN, ("cookie", "session=1"), ("sec-fetch-site", "cross-site")];
     assert_eq!(app.send("POST /pay", &headers, "").await.status, 403);
     assert_eq!(app.send("POST /own", &headers, "").await.status, 403);
-    assert!(app.node.events().of::<Paid>().page(9).await.expect("read").events.is_empty());
+    assert_eq!(payments(&app).await, 0);
     assert_eq!(app.send("POST /pay", &headers, "{}").await.status, 204, "JSON needs a preflight");
     assert_eq!(app.send("POST /pay", &headers[1..], "").await.status, 204, "a guest is nobody");
-}
-
-#[tokio::test]
-async fn a_guest_gets_no_answer_of_a_call_that_is_still_running() {
-    let (app, mut ann) = (start().await, Context::default());
-    ann.principal = Some("ann".into());
-    let program =
-        as_program(&app, "o-17", catga_core::CurrentCall::of(&ann).enter(Context::current));
-    let ((), response) = tokio::join!(biased; program, as_guest(&app, "POST /pay", "o-17"));
-    assert_eq!(response.status, 400);
 }

@@ -236,7 +236,8 @@ async fn a_node_joins_at_a_port_with_https_and_forwards_the_grants() {
             .secret("0123456789abcdef");
         let serve = |server: Server| server.listen(addresses[number]).tls(https.clone());
         let routes = routes().callers(by_header);
-        Box::pin(Served::start_with(builder().cluster(cluster), routes, serve)).await
+        let builder = builder().separate_tenants().cluster(cluster);
+        Box::pin(Served::start_with(builder, routes, serve)).await
     };
     let (leader, follower) = (start(0).await, start(1).await);
     let draw = async |served, user| {

@@ -39,7 +39,7 @@ async fn a_web_application_gets_files_preflights_and_compressed_replies() {
         .callers(by_header)
         .merge(Router::new().nest_service("/private", ServeDir::new(dir.path())))
         .fallback_open(ServeDir::new(dir.path()).fallback(ServeFile::new(index)));
-    let served = Served::start(routes).await;
+    let served = Served::with_tenants(routes).await;
     let origin = ("origin", "https://a.example");
     for (line, status) in [
         ("OPTIONS /orders", 200),
@@ -125,7 +125,7 @@ async fn a_handler_of_axum_gets_the_caller_and_returns_problems() {
             Router::new().route("/greet", get(greet)).route("/own", get(async |_: Caller| ())),
         )
         .fallback(get("the rest"));
-    let served = Served::start(routes).await;
+    let served = Served::with_tenants(routes).await;
     let order = served.place(&[ANN], "tea").await;
     let line = format!("POST /reports/{order}");
     let ticket = served.send(&line, &[ANN], "").await.text();

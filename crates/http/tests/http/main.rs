@@ -54,6 +54,7 @@ mod store;
 mod strangers;
 mod stream;
 mod total_limits;
+mod two_tenants;
 mod unknown_fields;
 mod unread;
 mod unread_settings;

@@ -26,7 +26,7 @@ impl Summaries {
 
 #[tokio::test]
 async fn a_change_of_the_view_of_a_nested_query_is_sent() {
-    let builder = builder().service(|n| Summaries(n.node_handle()));
+    let builder = builder().separate_tenants().service(|n| Summaries(n.node_handle()));
     let routes =
         routes().callers(by_header).route("/summaries/{order}", get::<GetSummary>().live());
     let served = Served::start_with(builder, routes, |server| server).await;

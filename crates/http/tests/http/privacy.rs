@@ -143,7 +143,7 @@ async fn a_caller_reads_the_text_of_a_fault_only_if_it_is_about_the_request() {
     for code in ["step-timed-out", "answer-too-large", "overloaded", "log-unavailable", "forgotten"]
     {
         assert!(!quotes("fail", code, "ann").await, "{code}");
-        assert!(quotes("repair", code, "7,acme,admin").await, "{code}");
+        assert!(quotes("repair", code, "7,,admin").await, "{code}");
     }
     assert!(
         quotes("fail", "denied", "ann").await && quotes("fail", "invalid-message", "ann").await

@@ -33,7 +33,7 @@ async fn each_caller_has_its_own_buckets() {
         .route("/me", get::<WhoAmI>().open())
         .route("/tickets", post::<Draw>().rate(Rate::per_hour(1)))
         .merge(Router::new().route("/report", axum::routing::get("report")));
-    let served = Served::start(routes).await;
+    let served = Served::with_tenants(routes).await;
     for user in [("x-user", "7,acme"), ("x-user", "7,globex"), ("x-user", "8,acme")] {
         assert_eq!(statuses(&served, 3, "POST /tickets", &[user]).await, [200, 429, 429]);
         assert_eq!(statuses(&served, 1, "GET /me", &[user]).await, [200]);
@@ -60,6 +60,50 @@ async fn each_caller_has_its_own_buckets() {
     assert!((3000..=3600).contains(&wait), "{wait}");
     served.skip_secs(wait);
     assert_eq!(statuses(&served, 2, "GET /me", &user).await, [200, 429]);
+}
+
+#[tokio::test]
+async fn the_callers_of_a_tenant_share_its_rates() {
+    let routes = Routes::new("")
+        .callers(by_header)
+        .rate_per_tenant(Rate::per_hour(1).burst(3))
+        .route("/me", get::<WhoAmI>().open())
+        .route("/tickets", post::<Draw>().rate_per_tenant(Rate::per_hour(1)))
+        .merge(Router::new().route("/report", axum::routing::get("report")));
+    let served = Served::with_tenants(routes).await;
+    for tenant in ["acme", "globex"] {
+        let [ann, bob] = ["ann", "bob"].map(|id| format!("{id},{tenant}"));
+        assert_eq!(statuses(&served, 1, "POST /tickets", &[("x-user", &ann)]).await, [200]);
+        assert_eq!(statuses(&served, 2, "POST /tickets", &[("x-user", &bob)]).await, [429; 2]);
+        assert_eq!(statuses(&served, 1, "GET /me", &[("x-user", &ann)]).await, [200]);
+        assert_eq!(statuses(&served, 2, "GET /report", &[("x-user", &bob)]).await, [200, 429]);
+    }
+    assert_eq!(statuses(&served, 4, "GET /me", &[]).await, [200; 4]);
+    assert_eq!(statuses(&served, 4, "GET /me", &[("x-user", "cy")]).await, [200; 4]);
+    assert!(served.node.metrics_text().contains(r#"held{what="rate limits of tenants"} 4"#));
+
+    let limited = served.get("/me", &[("x-user", "dan,acme")]).await;
+    let detail =
+        "the callers of this tenant have exceeded its rate of 1 in 3600s with a burst of 3";
+    assert_eq!(limited.problem(), (429, detail.into()));
+    assert!(limited.header("retry-after").is_some());
+    let document = served.get("/openapi.json", &[("x-user", "cy")]).await.json();
+    assert!(document["paths"]["/me"]["get"]["responses"]["429"].is_object());
+}
+
+#[tokio::test]
+async fn a_refusal_by_the_rate_of_a_caller_or_its_tenant_leaves_the_other_rate() {
+    let routes = Routes::new("")
+        .callers(by_header)
+        .rate(Rate::per_hour(1))
+        .rate_per_tenant(Rate::per_minute(1).burst(2))
+        .route("/me", get::<WhoAmI>());
+    let served = Served::with_tenants(routes).await;
+    assert_eq!(statuses(&served, 3, "GET /me", &[("x-user", "ann,acme")]).await, [200, 429, 429]);
+    assert_eq!(statuses(&served, 1, "GET /me", &[("x-user", "bob,acme")]).await, [200]);
+    assert_eq!(statuses(&served, 1, "GET /me", &[("x-user", "cy,acme")]).await, [429]);
+    served.skip_secs(60);
+    assert_eq!(statuses(&served, 1, "GET /me", &[("x-user", "cy,acme")]).await, [200]);
 }
 
 #[tokio::test]

@@ -86,7 +86,7 @@ impl EventSource {
 
 #[tokio::test]
 async fn a_reply_that_the_client_has_is_304_until_it_changes() {
-    let served = Served::start(routes().callers(by_header)).await;
+    let served = Served::with_tenants(routes().callers(by_header)).await;
     let order = served.place(&[ANN], "tea").await;
     let path = format!("/orders/{order}");
     let first = served.get(&path, &[ANN]).await;
@@ -136,7 +136,7 @@ async fn a_link_with_a_long_cursor_is_left_out() {
 
 #[tokio::test]
 async fn the_links_of_pages_lead_through_a_whole_list() {
-    let served = Served::start(live_routes().callers(by_header)).await;
+    let served = Served::with_tenants(live_routes().callers(by_header)).await;
     let mut orders = Vec::new();
     for _ in 0..4 {
         orders.push(served.place(&[ANN], "tea").await);
@@ -189,7 +189,7 @@ async fn the_links_of_pages_lead_through_a_whole_list() {
 
 #[tokio::test]
 async fn only_the_owner_gets_the_streams_of_an_order() {
-    let served = Served::start(live_routes().callers(by_header)).await;
+    let served = Served::with_tenants(live_routes().callers(by_header)).await;
     let (order, own) = (served.place(&[ANN], "tea").await, served.place(&[BOB], "milk").await);
     for end in ["live", "events"] {
         for accept in [STREAM, ("accept", "*/*")] {
@@ -218,7 +218,7 @@ async fn only_the_owner_gets_the_streams_of_an_order() {
 
 #[tokio::test]
 async fn a_live_query_sends_each_new_reply_until_the_server_drains() {
-    let served = Served::start(live_routes().callers(by_header)).await;
+    let served = Served::with_tenants(live_routes().callers(by_header)).await;
     let order = served.place(&[ANN], "tea").await;
     let mut live = EventSource::open(&served, &format!("/orders/{order}/live"), &[ANN]).await;
     assert_eq!(live.data().await["shipments"], 0);
@@ -236,7 +236,7 @@ async fn a_live_query_sends_each_new_reply_until_the_server_drains() {
 
 #[tokio::test]
 async fn a_long_poll_waits_for_a_change() {
-    let served = Served::start(live_routes().callers(by_header)).await;
+    let served = Served::with_tenants(live_routes().callers(by_header)).await;
     let order = served.place(&[ANN], "tea").await;
     let path = format!("/orders/{order}/live");
     let tag = served.get(&path, &[ANN]).await.header("etag").expect("a tag").to_owned();
@@ -257,7 +257,8 @@ async fn a_client_resumes_without_a_gap_and_begins_anew_after_a_restore() {
     let mut limits = Limits::default();
     limits.visible_wait = Duration::from_secs(60);
     let routes = live_routes().callers(by_header);
-    let served = Served::start_with(builder().limits(limits), routes, |it| it).await;
+    let builder = builder().separate_tenants().limits(limits);
+    let served = Served::start_with(builder, routes, |it| it).await;
     let order = served.place(&[ANN], "tea").await;
     let (live, events) = (format!("/orders/{order}/live"), format!("/orders/{order}/events"));
     let mut first = EventSource::open(&served, &events, &[ANN]).await;
@@ -301,7 +302,7 @@ async fn the_streams_of_a_caller_are_limited_and_end_with_its_key() {
     let file = dir.path().join("keys.toml");
     let key = ApiKeys::add(&file, &Principal::new("ann").with_tenant("acme")).expect("it is added");
     let keys = ApiKeys::in_file(&file).expect("it is valid").prefix("key:");
-    let served = Served::start(live_routes().callers(keys).callers(by_header)).await;
+    let served = Served::with_tenants(live_routes().callers(keys).callers(by_header)).await;
     let ann = ("x-api-key", &*key);
     let (order, other) = (served.place(&[ann], "tea").await, served.place(&[BOB], "milk").await);
     let mut sources = Vec::new();
@@ -345,7 +346,7 @@ async fn a_stream_ends_with_the_problem_once_its_query_is_denied() {
         }
     }
     let served = Served::start_with(
-        add_to(Catga::builder().edge(Ban)),
+        add_to(Catga::builder().separate_tenants().edge(Ban)),
         live_routes().callers(by_header),
         |it| it,
     )

@@ -84,16 +84,27 @@ async fn the_location_of_a_saga_works_at_each_shard_and_only_for_its_caller() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_location_of_a_guest_works_at_each_shard_and_only_with_its_token() {
+    let shards = start().await;
+    let begun = send(&shards[0].1, "POST /shipments", &[("prefer", "respond-async")]).await;
+    let line = format!("GET {}", begun.headers()["location"].to_str().expect("a text"));
+    let (without_token, _) = line.split_once("&token=").expect("a token");
+    for (_, router) in &shards {
+        assert_eq!(send(router, &line, &[]).await.status(), 202);
+        assert_eq!(send(router, without_token, &[]).await.status(), 404);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_guest_gets_no_answer_of_the_program_through_another_shard() {
     let (shards, mut context) = (start().await, catga::Context::default());
     // As a subscriber or a step has it: the user of its cause, and the keys of the program.
     (context.principal, context.key_owner) = (Some("ann".into()), Some("".into()));
-    assert_eq!(
-        shards[2].0.send(Label {}).context(context).key("l-1").await.expect("a reply"),
-        "ann"
-    );
+    let key = "label-of-order-17";
+    let of_program = shards[2].0.send(Label {}).context(context).key(key).await;
+    assert_eq!(of_program.expect("a reply"), "ann");
     for (_, router) in &shards {
-        let body = send(router, "POST /labels", &[("idempotency-key", "l-1")]).await.into_body();
+        let body = send(router, "POST /labels", &[("idempotency-key", key)]).await.into_body();
         assert_eq!(axum::body::to_bytes(body, 1000).await.expect("a body"), r#""a guest""#);
     }
 }

@@ -228,7 +228,7 @@ pub(crate) fn routes() -> Routes {
         .route("/operators/tickets", post::<Draw>().operation("Redraw").for_operators())
 }
 
-/// Takes the header `x-user: ID[,TENANT[,GRANT…]]` at its word.
+/// Takes the header `x-user: ID[,TENANT[,GRANT…]]` at its word. An empty tenant is none.
 pub(crate) async fn by_header(request: &Parts) -> Result<Option<Principal>, AuthenticationError> {
     let Some(user) = request.headers.get("x-user") else { return Ok(None) };
     let mut parts = user.to_str().expect("a text").split(',');
@@ -238,7 +238,7 @@ pub(crate) async fn by_header(request: &Parts) -> Result<Option<Principal>, Auth
         "panic" => panic!("the secret is 4711"),
         id => Principal::new(id),
     };
-    caller.tenant = parts.next().map(Into::into);
+    caller.tenant = parts.next().filter(|tenant| !tenant.is_empty()).map(Into::into);
     Ok(Some(caller.with_grants(parts)))
 }
 
@@ -253,6 +253,10 @@ pub(crate) struct Served {
 impl Served {
     pub(crate) async fn start(routes: Routes) -> Self {
         Self::start_with(builder(), routes, |server| server).await
+    }
+
+    pub(crate) async fn with_tenants(routes: Routes) -> Self {
+        Self::start_with(builder().separate_tenants(), routes, |server| server).await
     }
 
     pub(crate) async fn start_with(
@@ -295,8 +299,11 @@ impl Served {
         got.json()["order"].as_str().unwrap_or_else(|| panic!("{}", got.text())).to_owned()
     }
 
+    /// On a node with tenants, the order must be one of `acme`.
     pub(crate) async fn ship(&self, order: &str) {
         let order = order.parse().expect("an id");
-        self.node.send(Ship { order }).await.expect("it is recorded");
+        let ship = self.node.send(Ship { order });
+        let ship = if self.node.has_tenants() { ship.tenant("acme") } else { ship };
+        ship.await.expect("it is recorded");
     }
 }

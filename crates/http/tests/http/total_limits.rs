@@ -173,7 +173,7 @@ async fn assert_operators_get_through(served: &Served, has_callers: bool) {
     let created = served.send("POST /cluster/passes", &admin, "").await.json();
     let pass = created["pass"].as_str().unwrap_or_else(|| panic!("{created}"));
     assert_eq!(status(served, "GET /cluster/whoami", &[("catga-pass", pass)]).await, 200);
-    let operator = if has_callers { [("x-user", "eve,acme,operate")] } else { admin };
+    let operator = if has_callers { [("x-user", "eve,,operate")] } else { admin };
     for line in ["GET /me", "POST /tickets", "GET /own/fast"] {
         assert_eq!(status(served, line, &operator).await, 200, "{line}");
     }

@@ -71,7 +71,8 @@ async fn start() -> TestApp {
         .route("/strict/{payment}", confirm().operation("ConfirmStrictly"))
         .route("/wrapped/{payment}", post::<Wrapped>().tenant_is("tenant"))
         .route("/ping", post::<Ping>().ignore_unknown_fields());
-    TestApp::new(Catga::builder().service(|_| Bank).start().await.expect("it starts"), routes)
+    let node = Catga::builder().separate_tenants().service(|_| Bank).start().await;
+    TestApp::new(node.expect("it starts"), routes)
 }
 
 #[tokio::test]

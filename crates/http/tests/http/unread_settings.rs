@@ -13,6 +13,9 @@ const IS_PROGRAM: &str = "TEST_IS_PROGRAM";
 /// Makes the program read the configuration.
 const CONFIGURED: (&str, &str) = ("TEST_IS_CONFIGURED", "1");
 
+/// Makes the program build routers, as one that serves them itself.
+const MOUNTS: (&str, &str) = ("TEST_MOUNTS", "1");
+
 /// Starts and stops a server without callers in `dir`, and returns its log.
 fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
     let mut command = Command::new(env::current_exe().expect("the test has a path"));
@@ -31,6 +34,17 @@ async fn program() {
         }
     }
     let node = builder.start().await.expect("it starts");
+    if env::var_os(MOUNTS.0).is_some() {
+        let nested = Routes::new("").into_router(node.clone());
+        let merged = Routes::new("").merge_into(axum::Router::new(), node);
+        for router in [nested, merged] {
+            match router {
+                Ok(_) => tracing::info!("serving"),
+                Err(error) => tracing::error!("{error}"),
+            }
+        }
+        return;
+    }
     let server = Server::new(node, Routes::new("")).listen(([127, 0, 0, 1], 0).into());
     if let Err(error) = server.grace(std::time::Duration::ZERO).drain_on(async {}).run().await {
         tracing::error!("{error}");
@@ -52,6 +66,22 @@ async fn an_unread_file_stops_the_server() {
     assert_unread(&run_in(dir.path(), &[]), "catga.toml");
     let log = run_in(dir.path(), &[CONFIGURED]);
     assert!(log.contains("serving"), "{log}");
+}
+
+#[test]
+fn a_program_that_serves_the_router_itself_gets_none_with_unread_settings() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = run_in(dir.path(), &[MOUNTS]);
+    assert_eq!(log.matches("serving").count(), 2, "{log}");
+
+    let keys = "CATGA__HTTP__API_KEYS__FILE";
+    let log = run_in(dir.path(), &[MOUNTS, (keys, "keys.toml")]);
+    assert!(log.contains(&format!("{keys} has no effect")) && !log.contains("serving"), "{log}");
+
+    fs::write(dir.path().join("catga.toml"), "").expect("written");
+    assert_unread(&run_in(dir.path(), &[MOUNTS]), "catga.toml");
+    let log = run_in(dir.path(), &[MOUNTS, CONFIGURED]);
+    assert_eq!(log.matches("serving").count(), 2, "{log}");
 }
 
 #[track_caller]

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{EncodedRejection, MessageId, StreamName};
-use catga_engine::{RecordWrite, RecordedAnswer};
+use catga_engine::{Metadata, RecordWrite, RecordedAnswer};
 
 /// An effect carries the code of its rejection as the deletion of a record that never exists, like an
 /// [`AnswerVersion`](crate::AnswerVersion). A leader accepts only the records of the agenda from a follower.
@@ -22,6 +22,8 @@ pub struct RecordedOutcome {
     pub code: Option<Arc<str>>,
     /// None if the command had no past schemas, or the stored effect lacks the versions.
     pub version: Option<crate::AnswerVersion>,
+    /// The caller of the command that counted. Peers do not send it.
+    pub principal: Option<Arc<str>>,
     /// The tenant of the command that counted. Peers do not send it.
     pub tenant: Option<Arc<str>>,
 }
@@ -42,7 +44,7 @@ impl RecordedOutcome {
         message_id: MessageId,
         answer: &RecordedAnswer,
         writes: &[RecordWrite],
-        tenant: Option<Arc<str>>,
+        metadata: Option<&Metadata>,
     ) -> Self {
         let (refused, payload) = match answer {
             RecordedAnswer::None => (false, Bytes::new()),
@@ -51,6 +53,8 @@ impl RecordedOutcome {
         };
         let code = writes.iter().find_map(|write| write.key.as_str().strip_prefix(CODE_PREFIX));
         let version = crate::AnswerVersion::of(writes);
-        Self { message_id, refused, payload, code: code.map(Arc::from), version, tenant }
+        let principal = metadata.and_then(|metadata| metadata.principal.clone());
+        let tenant = metadata.and_then(|metadata| metadata.tenant.clone());
+        Self { message_id, refused, payload, code: code.map(Arc::from), version, principal, tenant }
     }
 }

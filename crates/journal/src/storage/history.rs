@@ -209,8 +209,12 @@ impl History {
     /// The answer of the effect at `offset`; none if it is not in this history.
     pub(crate) fn outcome(&self, offset: Offset) -> Option<RecordedOutcome> {
         let effect = self.stored(offset)?;
-        let tenant = effect.metadata.as_ref().and_then(|metadata| metadata.tenant.clone());
-        Some(RecordedOutcome::of(effect.id, &effect.answer, &effect.records, tenant))
+        Some(RecordedOutcome::of(
+            effect.id,
+            &effect.answer,
+            &effect.records,
+            effect.metadata.as_deref(),
+        ))
     }
 
     /// The digest of the command whose effect is at `offset`; none if it is not in this history.

@@ -98,7 +98,7 @@ impl Record {
     /// The recorded answer of the command.
     pub(crate) fn outcome(&self) -> RecordedOutcome {
         let Effect { id, answer, records, metadata, .. } = &self.effect;
-        RecordedOutcome::of(*id, answer, records, metadata.tenant.clone())
+        RecordedOutcome::of(*id, answer, records, Some(metadata))
     }
 
     /// The events as readers get them.

@@ -4,7 +4,7 @@
 //! confirmed head?".
 
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::{
@@ -24,6 +24,7 @@ use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
 use crate::base::telemetry::Recorder;
+use crate::base::tenant_rules::TenantRules;
 use crate::{Backups, Limits, PeerCalls};
 
 /// The backoff between two requests for the confirmed head: short, so that a read continues soon after a failover.
@@ -36,7 +37,7 @@ pub(crate) struct NodeContext {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
-    /// The salt for the ids of sagas, if the settings choose one in place of the journal's.
+    /// The salt for the ids of sagas, if the settings choose one in place of the journal's secret.
     pub(crate) saga_id_salt: Option<u64>,
     /// Puts time limits on futures, with one timer for all of them.
     pub(crate) deadlines: Arc<Deadlines>,
@@ -53,6 +54,8 @@ pub(crate) struct NodeContext {
     pub(crate) misses: Misses,
     /// The streams that belong to other applications or other shards.
     pub(crate) copied: CopiedStreams,
+    /// Set before the node serves.
+    pub(crate) tenant_rules: OnceLock<TenantRules>,
     /// The findings (health warnings) that the node remembers.
     pub(crate) findings: FindingStore,
     /// Detects events that lack a tag on which a handler relies.

@@ -12,8 +12,12 @@
 //!
 //! The stored form is a text too: `[encrypted KEY.TEXT]`, with both parts in base64. So it can be part of a longer
 //! text.
+//!
+//! The program may also decrypt *unerasable* data: that of an import whose erasures would not hide a text here. An
+//! attempt during which that happens keeps only the code of its error.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -52,6 +56,10 @@ const ERASED: &str = "[withheld, since a person was erased afterwards]";
 /// What stands in place of an error that cannot be encrypted or decrypted.
 const UNREADABLE: &str = "[withheld, since its key cannot be used]";
 
+/// What stands in place of an error that may quote unerasable data.
+const UNERASABLE: &str = "[withheld, since it may quote imported personal data; to keep it, give this application root \
+                          keys, and add `.erase_with_source()` to the import]";
+
 /// The value of [`Decrypted::since`] if the text has no decrypted error. It is later than any real offset.
 const NOTHING_DECRYPTED: Offset = Offset(u64::MAX);
 
@@ -59,11 +67,13 @@ const NOTHING_DECRYPTED: Offset = Offset(u64::MAX);
 #[derive(Debug)]
 pub(crate) struct ErrorTexts {
     journal: Arc<dyn Journal>,
-    /// `None` if the program has no root keys. All texts then stay as they are.
+    /// `None` if the program has no root keys.
     cipher: Option<Arc<dyn PersonCipher>>,
     /// The key with which this process encrypts, itself encrypted with a root key. It is created for the first error.
     key: OnceLock<Bytes>,
     seen_erasure: Mutex<SeenErasure>,
+    /// How many unerasable values this process has decrypted.
+    unerasable_values: AtomicU64,
 }
 
 /// The last erasure that [`ErrorTexts::watch_ongoing`] has seen.
@@ -75,25 +85,34 @@ struct SeenErasure {
     recent_until: Duration,
 }
 
-/// The offset that the node had applied when an attempt began.
-///
-/// The attempt could still decrypt the data of every person who is erased after this offset. Such an erasure therefore
-/// hides the attempt's error text from operators, even if the attempt fails only after the erasure.
+/// The state of the node when an attempt began.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ErrorWatch(pub(crate) Offset);
+pub(crate) struct ErrorWatch {
+    /// The applied offset. The attempt could still decrypt the data of every person who is erased after it. Such an
+    /// erasure therefore hides the attempt's error text from operators, even if the attempt fails only after the
+    /// erasure.
+    applied: Offset,
+    /// If [`ErrorTexts::unerasable_values`] grows beyond this, the attempt may have decrypted one of them.
+    unerasable_values: u64,
+}
 
 /// A text in which the encrypted errors are decrypted.
 struct Decrypted {
     text: String,
-    /// The lowest [`ErrorWatch`] of those errors, or [`NOTHING_DECRYPTED`]. An erasure after this offset hides the
-    /// text.
+    /// The lowest [`ErrorWatch::applied`] of those errors, or [`NOTHING_DECRYPTED`]. An erasure after this offset hides
+    /// the text.
     since: Offset,
 }
 
 impl ErrorTexts {
     pub(crate) fn new(journal: Arc<dyn Journal>, cipher: Option<Arc<dyn PersonCipher>>) -> Self {
-        let mut texts =
-            Self { journal, cipher, key: OnceLock::new(), seen_erasure: Mutex::default() };
+        let mut texts = Self {
+            journal,
+            cipher,
+            key: OnceLock::new(),
+            seen_erasure: Mutex::default(),
+            unerasable_values: AtomicU64::new(0),
+        };
         // An erasure before the start is not recent, since this process has never had the data of that person.
         texts.seen_erasure.get_mut().offset = texts.last_erasure_if_encrypted();
         texts
@@ -101,6 +120,16 @@ impl ErrorTexts {
 
     pub(crate) fn are_encrypted(&self) -> bool {
         self.cipher.is_some()
+    }
+
+    /// True if an error of the program may quote personal data, so that no other application may store its text.
+    pub(crate) fn may_be_personal(&self) -> bool {
+        self.are_encrypted() || self.unerasable_values.load(Ordering::Relaxed) > 0
+    }
+
+    /// Withholds the error texts of all running attempts. Call this before the program gets an unerasable value.
+    pub(crate) fn note_unerasable_value(&self) {
+        self.unerasable_values.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether logs and spans show the messages of the faults that calls return.
@@ -113,7 +142,12 @@ impl ErrorTexts {
     pub(crate) fn watch(&self) -> ErrorWatch {
         let applied =
             if self.are_encrypted() { self.journal.applied().get() } else { Offset::ZERO };
-        ErrorWatch(applied)
+        self.watch_since(applied)
+    }
+
+    /// Like [`watch`](Self::watch), for work that began when the node had `applied` this offset.
+    pub(crate) fn watch_since(&self, applied: Offset) -> ErrorWatch {
+        ErrorWatch { applied, unerasable_values: self.unerasable_values.load(Ordering::Relaxed) }
     }
 
     /// Like [`watch`](Self::watch), for a call that the program's code makes while it is already running, such as a
@@ -128,22 +162,29 @@ impl ErrorTexts {
         if last != seen.offset {
             *seen = SeenErasure { offset: last, recent_until: now + DECRYPTED_KEPT };
         }
-        if now < seen.recent_until { ErrorWatch(Offset::ZERO) } else { watch }
+        let applied = if now < seen.recent_until { Offset::ZERO } else { watch.applied };
+        // The running code may hold any unerasable value that was decrypted so far.
+        ErrorWatch { applied, unerasable_values: 0 }
     }
 
     /// True if a person may have been erased after `since`.
     pub(crate) fn has_erasure_after(&self, since: ErrorWatch) -> bool {
-        self.cipher.is_some() && self.last_erasure().is_none_or(|erased| since.0 < erased)
+        self.cipher.is_some() && self.last_erasure().is_none_or(|erased| since.applied < erased)
     }
 
-    /// Returns the text of `error` as it may be stored and logged: encrypted if the node has root keys. If the error is
-    /// a fault, its code and its `(retry after N ms)` stay readable.
+    /// Returns the text of `error` as it may be stored and logged: withheld if it may quote unerasable data, or else
+    /// encrypted if the node has root keys. If the error is a fault, its code and its `(retry after N ms)` stay
+    /// readable.
     pub(crate) fn clean(&self, since: ErrorWatch, error: impl fmt::Display) -> String {
         self.clean_text(since, error.to_string())
     }
 
     /// The non-generic part of [`clean`](Self::clean), which is compiled only once.
     fn clean_text(&self, since: ErrorWatch, error: String) -> String {
+        if self.unerasable_values.load(Ordering::Relaxed) > since.unerasable_values {
+            tracing::trace!(target: "catga_runtime::error_texts", error, "withholding an error");
+            return stored_texts::keeping_code_and_wait(&error, |_| UNERASABLE.to_owned());
+        }
         let Some(cipher) = &self.cipher else { return error };
         if Failpoint::ErrorTextInClear.is_active() {
             return error;
@@ -155,7 +196,7 @@ impl ErrorTexts {
         let Decrypted { text: error, since: quoted_since } = self.decrypt_all(&error);
         tracing::trace!(target: "catga_runtime::error_texts", error, "encrypting an error");
         stored_texts::keeping_code_and_wait(&error, |text| {
-            self.encrypt(&**cipher, since.0.min(quoted_since), text)
+            self.encrypt(&**cipher, since.applied.min(quoted_since), text)
                 .unwrap_or_else(|| UNREADABLE.to_owned())
         })
     }
@@ -185,7 +226,7 @@ impl ErrorTexts {
         if since == NOTHING_DECRYPTED {
             start.to_owned()
         } else {
-            self.clean(ErrorWatch(since), start)
+            self.clean(self.watch_since(since), start)
         }
     }
 

@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use catga_core::{
     DecodeError, EncodeError, Event, Fault, Format, Message, NewEvent, Position, StreamEvent,
-    StreamKey, StreamName,
+    StreamKey, StreamName, owned_name,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -93,6 +93,9 @@ pub struct DeliveryFailed {
 pub struct SendFailed {
     /// The parts of the send's name, joined by `/`, such as `mail/7`; a UUID if the program has chosen no name.
     pub name: String,
+    /// The tenant within which the name is stored.
+    #[serde(default, rename = "tenant", skip_serializing_if = "Option::is_none")]
+    pub(crate) name_owner: Option<String>,
     /// The name of the command.
     pub command: String,
     /// How the send has ended.
@@ -157,7 +160,13 @@ impl DeliveryFailed {
 impl SendFailed {
     /// The failure of the send `name`, whose command is a `C`, for a test.
     pub fn of<C: Message>(name: &(impl StreamKey + ?Sized), reason: SendFailure) -> Self {
-        Self { name: send_name(name), command: C::NAME.to_owned(), reason, attempts: 1 }
+        Self {
+            name: send_name(name),
+            name_owner: None,
+            command: C::NAME.to_owned(),
+            reason,
+            attempts: 1,
+        }
     }
 
     /// True if the command of the send is a `C`.
@@ -176,7 +185,10 @@ impl SendFailed {
     /// The id of the dead letter, by which [`Node::letters`](crate::Node::letters) retries or discards it. There is
     /// such a dead letter only with [`SendFailure::DeadLetter`].
     pub fn letter_id(&self) -> String {
-        format!("send:{}", self.name)
+        match &self.name_owner {
+            Some(tenant) => format!("send:{}", owned_name(&self.name, tenant)),
+            None => format!("send:{}", self.name),
+        }
     }
 }
 

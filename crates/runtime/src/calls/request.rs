@@ -3,19 +3,20 @@
 //! The context has the user, the tenant, the idempotency key, the deadline and the trace. A malformed header is a fault
 //! that names the header.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_calls::{CallRequest, Headers, header};
-use catga_core::{Context, Fault, ReadLevel, TraceContext};
+use catga_core::{Context, EncodedCommand, Fault, ReadLevel, TraceContext};
 use percent_encoding::{
     AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode,
 };
 use prost::Message;
 use sha2::{Digest, Sha256};
 
+use crate::command::Commands;
 use crate::command::sends::RemoteCause;
 
 /// The media type of a body that uses its message's own serialization format.
@@ -60,6 +61,31 @@ pub(crate) fn new(name: &str, version: u32, body: Bytes, context: &Context) -> C
         }
     }
     CallRequest { name: name.to_owned(), headers, body }
+}
+
+/// Fails if another application runs the job `command`, and would refuse the principal or the tenant in `context`.
+///
+/// Check this before the job is recorded. The callee would refuse its withdrawal too, so nothing could end the job.
+pub(crate) fn check_names_of_job(
+    commands: &Commands,
+    command: &EncodedCommand,
+    context: &Context,
+) -> Result<(), String> {
+    let exceeds = |name: Option<&str>, bytes_max| name.is_some_and(|name| name.len() > bytes_max);
+    if !exceeds(context.principal.as_deref(), PRINCIPAL_BYTES_MAX)
+        && !exceeds(context.tenant.as_deref(), TEXT_BYTES_MAX)
+    {
+        return Ok(());
+    }
+    let catalog = commands.catalog.get().and_then(Weak::upgrade);
+    let Some(callee) = catalog.and_then(|catalog| catalog.callee_of(&command.into())) else {
+        return Ok(());
+    };
+    Err(format!(
+        "cannot send `{}` to `{callee}`: shorten the principal to {PRINCIPAL_BYTES_MAX} bytes, and the tenant to \
+         {TEXT_BYTES_MAX}",
+        command.name
+    ))
 }
 
 pub(crate) fn set_cause(request: &mut CallRequest, cause: &RemoteCause) {
@@ -108,6 +134,8 @@ pub(crate) struct CallHeaders {
     pub(crate) incarnation: Option<u64>,
     pub(crate) cause: Option<RemoteCause>,
     pub(crate) saga_key: Option<Arc<str>>,
+    /// True if the message may have a `Personal`. The export decides that, and no header.
+    pub(crate) accepts_personal: bool,
 }
 
 impl CallHeaders {
@@ -131,6 +159,7 @@ impl CallHeaders {
         let read = Self {
             cause: parsed(headers, header::CAUSE, "a cause in Base64", cause)?,
             saga_key: parsed(headers, header::SAGA_KEY, "percent-encoded UTF-8", decoded)?,
+            accepts_personal: false,
             context,
             version: parsed(headers, header::VERSION, "a number from 1", version)?.unwrap_or(1),
             is_json: parsed(headers, header::CONTENT_TYPE, "`application/json`", is_json)?

@@ -17,6 +17,7 @@
 //! - [`in_flight`] makes a retry wait while an earlier attempt runs.
 //! - [`payload_hashes`] tells a retry from a different command with the same id or key.
 //! - [`saga_keys`] and [`moved_commands`] recognize a retry after a release has changed or moved the handler.
+//! - [`former_keys`] finds a key that an earlier release has recorded under another owner.
 //! - [`job_keys`] defines the keys under which this application records the jobs of other applications.
 //!
 //! Shedding load:
@@ -28,6 +29,7 @@
 mod admitted_command;
 mod backlog;
 pub(crate) mod call_context;
+pub(crate) mod former_keys;
 mod in_flight;
 pub(crate) mod job_keys;
 mod key_retention;
@@ -141,8 +143,13 @@ impl Admission {
         hashes: PayloadHashes,
         context: &Context,
     ) -> Result<AdmittedCommand<'_>, Fault> {
+        self.node.check_tenant(context.tenant.as_deref())?;
+        let key = match context.former_owner_of_key() {
+            Some(_) => Box::pin(self.stored_key(name, context)).await?,
+            None => idempotency_key(name, context),
+        };
         if matches!(shedding, Shedding::Allowed)
-            && let Some(reason) = self.reason_to_shed_call(name, hashes, context)
+            && let Some(reason) = self.reason_to_shed_call(key.as_ref(), hashes, context)
         {
             return Err(self.reject(name, reason));
         }
@@ -163,7 +170,6 @@ impl Admission {
                 .map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
         }
 
-        let key = idempotency_key(name, context);
         if key.as_ref().is_some_and(|scoped| scoped.key.trim_start().is_empty()) {
             report_empty_key(&self.node, name);
         }
@@ -217,8 +223,12 @@ impl Admission {
         remaining: Duration,
     ) -> Result<AdmittedCommand<'_>, Fault> {
         let ForwardedCommand { name, context, hashes, .. } = command;
+        let key = match context.former_owner_of_key() {
+            Some(_) => Box::pin(self.stored_key(name, context)).await?,
+            None => idempotency_key(name, context),
+        };
         if command.is_rejectable
-            && let Some(reason) = self.reason_to_shed(name, *hashes, context, remaining)
+            && let Some(reason) = self.reason_to_shed(key.as_ref(), *hashes, context, remaining)
         {
             return Err(self.reject(name, reason));
         }
@@ -229,7 +239,6 @@ impl Admission {
             version: command.version,
         };
         let payload_bytes = command.payload.len();
-        let key = idempotency_key(name, context);
         let mut admitted = self
             .admit_from_peer(key, command.id, payload_bytes, remaining, Box::new(forwarded))
             .await?;

@@ -12,7 +12,6 @@ use catga_core::{
 };
 
 use super::Commands;
-use super::admission::call_context::check_tenant;
 use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
 use super::commit::Writes;
 use super::faults::{in_doubt, too_late};
@@ -130,12 +129,6 @@ impl DirectAppend {
         };
         // The events are recorded by now, so a fault must not say that the append was not executed.
         let version = read_version.await.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
-
-        // The effect that was found under the key may belong to another tenant.
-        if context.tenant.is_some() && context.key.is_some() {
-            let outcome = node.outcome(offset).await?;
-            check_tenant(node, COMMAND_NAME, context, outcome.tenant.as_deref())?;
-        }
         Ok((offset, version))
     }
 

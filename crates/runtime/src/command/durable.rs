@@ -58,6 +58,7 @@ use crate::base::context::check_incarnation;
 use crate::base::metrics::{HandlerMetrics, Metrics};
 use crate::base::telemetry::Stopwatch;
 use crate::command::Commands;
+use crate::command::faults::secret_reply;
 use crate::command::forward::is_retried_at_leader;
 use crate::command::handled::HandledMark;
 use crate::command::views::Views;
@@ -122,7 +123,11 @@ impl CommandPath {
             check_incarnation(&*node.journal, seen)?;
         }
 
-        let Payload { bytes: payload, hashes, has_private } = typed.encode(node.peers.is_some())?;
+        let Payload { bytes: payload, hashes, has_private, has_secret_reply } =
+            typed.encode(node.peers.is_some())?;
+        if has_secret_reply {
+            return Err(secret_reply(self.name).into());
+        }
         let call = self.commands.admission.admit_call(self.name, &payload, hashes, context).await?;
         let mut run = Run { path: self, typed, payload: &payload, context, call };
         run.call.stopwatch = stopwatch;

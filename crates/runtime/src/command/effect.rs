@@ -17,6 +17,7 @@ pub(crate) use self::author::{Author, HandlerRun};
 use crate::command::commit::Writes;
 use crate::command::indexes::Indexes;
 use crate::command::people::keys::people_added;
+use crate::command::sends::SendOrigin;
 use crate::command::streams::{boundary_writes, not_ended};
 
 /// The part of an effect that comes from a transaction. The [`Author`] adds the rest, such as an answer or a cursor.
@@ -48,9 +49,11 @@ pub(crate) async fn from_tx<A: Author>(
         Box::pin(rules::check_begun_in_time(run, &continued)).await.map_err(A::not_admitted)?;
     }
 
-    // Tenants: a stream that the handler appends to without loading it must not belong to another tenant.
-    if run.has_succeeded && run.context.tenant.is_some() {
-        Box::pin(commands.streams.tenants.admit_appends(tx)).await.map_err(A::not_admitted)?;
+    // Tenants: each stream that gets events must belong to the tenant for which the transaction acts.
+    let context = tx.context();
+    commands.node.check_tenant(context.tenant.as_deref())?;
+    if run.has_succeeded && commands.node.has_tenants() {
+        Box::pin(commands.streams.tenants.admit_writes(tx)).await.map_err(A::not_admitted)?;
     }
 
     // Shards: a guard sees only the events of this shard, and the name of a send applies only here.
@@ -64,7 +67,7 @@ pub(crate) async fn from_tx<A: Author>(
     // event or command that has led to it), which the new send records.
     let mut replaced = None;
     if run.has_succeeded && tx.has_named_sends() {
-        replaced = Some(Box::pin(rules::find_replaced(run, tx, author.ran_ahead())).await);
+        replaced = Some(Box::pin(rules::find_replaced(run, tx, author)).await?);
     }
 
     author.prepare_sends(tx).await?;
@@ -119,7 +122,7 @@ pub(crate) async fn from_tx<A: Author>(
 
     // Sends: the records that add and remove them.
     if !staged.sends.is_empty() {
-        let origin = author.send_origin(replaced.as_ref());
+        let origin = SendOrigin { context, ..author.send_origin(replaced.as_ref()) };
         rules::join(commands.send_writes(&staged.sends, &origin)?, &mut writes);
     }
 

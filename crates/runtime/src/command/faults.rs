@@ -106,6 +106,16 @@ pub(crate) fn with_remedy_for_job(fault: Fault) -> Fault {
     Fault::new(fault.code(), format!("{}: {remedy}", fault.message()))
 }
 
+/// The fault for a command with a password, whose reply the journal would record.
+#[cold]
+pub(crate) fn secret_reply(name: &str) -> Fault {
+    Fault::internal(format!(
+        "`{name}` has a `Password` and its handler takes a `Tx`, so a retry with any password would get its \
+         recorded reply; reply `()`, or handle it without a `Tx`, or add `public_reply` to its \
+         `#[command(…)]` if the reply is no secret"
+    ))
+}
+
 pub(crate) fn unencodable(name: &str, error: impl std::fmt::Display) -> Fault {
     Fault::internal(format!("cannot encode the command `{name}`: {error}"))
 }

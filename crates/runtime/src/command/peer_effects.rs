@@ -206,6 +206,7 @@ impl PeerEffects {
             payload: Bytes::new(),
             code: None,
             version: None,
+            principal: None,
             tenant: None,
         };
         ForwardResponse::Completed(EncodedAnswer {

@@ -6,21 +6,20 @@
 //!
 //! 1. [`keys`] reads and creates the records with the keys.
 //! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
-//! 3. [`id_types`] and [`id_tenants`] report an id that two different people may share by accident.
+//! 3. [`ids`] finds the id under which a tenant's person is stored.
 //! 4. [`comparing_cipher`] reports renamed fields within personal data.
 
 mod blind_index;
 pub(crate) mod comparing_cipher;
-pub(crate) mod id_tenants;
-pub(crate) mod id_types;
+mod ids;
 pub(crate) mod keys;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{
-    Fault, FaultCode, Format, Person, Personal, StreamKey, Wire, is_of_blind_index, person_id,
-    person_record, split_shard_mark,
+    Context, CurrentCall, Fault, FaultCode, Format, Person, Personal, StreamKey, Wire,
+    is_of_blind_index, person_id, person_record, split_shard_mark,
 };
 use catga_host::BoxFuture;
 
@@ -71,13 +70,14 @@ impl People {
         person.map(|person| person.decrypt(data)).transpose()
     }
 
-    /// Erases the person `id`: a node that has applied the erasure can no longer decrypt the person's data. The
+    /// Erases the person `id` of the current tenant: a node that has applied the erasure can no longer decrypt the person's data. The
     /// `reason` is recorded with the event `catga.person.erased`.
     ///
     /// Erasing a person twice has no further effect. On a shard, it erases the person on all shards.
     ///
     /// # Errors
-    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person. Another fault if the
+    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person, or if
+    /// the call has no tenant and a tenant has such a person. Another fault if the
     /// erasure was not recorded, or not on every shard. In that case, call `erase` again.
     ///
     /// # Cancel safety
@@ -98,7 +98,7 @@ pub(crate) trait AllShards: std::fmt::Debug + Send + Sync {
     /// Asks the shard that has encrypted `value` for its key of the person `id`; `None` if the person was erased.
     fn key_for<'a>(&'a self, id: &'a str, value: &'a [u8]) -> Asked<'a, Option<Bytes>>;
 
-    /// True if any shard has a record of the person `id`. If `erasure` is `Some(reason)`, each shard first erases the
+    /// True if any shard has a record of the person `id` of the current tenant. If `erasure` is `Some(reason)`, each shard first erases the
     /// person with that reason.
     fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool>;
 }
@@ -121,13 +121,18 @@ pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result
 
     match commands.people.shards.get() {
         Some(shards) => shards.ask_all(id, Some(reason)).await.map(drop),
-        None => erase_here(commands, id, reason).await,
+        None => {
+            let tenant = Context::current().tenant;
+            let stored = commands.streams.person_to_erase(id, tenant.as_deref()).await?;
+            erase_stored(commands, &stored, reason).await
+        }
     }
 }
 
-/// True if this journal or any shard has a record of the person `id`. An erased person still has a record.
+/// True if this journal or any shard has a record of the person `id` of the current tenant. An erased person still has a record.
 pub(crate) async fn is_recorded(commands: &Commands, id: &str) -> Result<bool, Fault> {
-    match (commands.people.recorded_person(id).await?, commands.people.shards.get()) {
+    let stored = commands.streams.person_to_erase(id, Context::current().tenant.as_deref()).await?;
+    match (commands.people.recorded_person(&stored).await?, commands.people.shards.get()) {
         (RecordedPerson::Unknown, Some(shards)) => {
             let no_erasure = None;
             shards.ask_all(id, no_erasure).await
@@ -136,18 +141,21 @@ pub(crate) async fn is_recorded(commands: &Commands, id: &str) -> Result<bool, F
     }
 }
 
-/// Erases the person `id` in this journal only. A person who has no record here is recorded as erased too, and so never
+/// Erases the person with the stored `id` in this journal only. A person who has no record here is recorded as erased too, and so never
 /// gets a key in this journal.
-pub(crate) async fn erase_here(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
+pub(crate) async fn erase_stored(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
     if let RecordedPerson::Erased = commands.people.recorded_person(id).await? {
         return Ok(());
     }
-    if let Some(tenants) = &commands.people.id_tenants {
-        tenants.note(&commands.node, &id.into()).await;
-    }
 
-    let (event, records) = person_erased(id, reason.trim());
-    commands.append_with_records(event, records).await?;
+    // Subscribers get the event in the tenant of the person, whoever has asked for the erasure.
+    let tenant = commands.streams.tenant_of_person(id).await?;
+    let (event, records) = person_erased(id, tenant.as_deref(), reason.trim());
+    let mut context = Context::current();
+    if tenant.is_some() && commands.node.has_tenants() {
+        context.tenant = tenant;
+    }
+    CurrentCall::of(&context).scope(commands.append_with_records(event, records)).await?;
     tracing::info!(person = id, "erased the data of a person");
     Ok(())
 }

@@ -89,7 +89,7 @@ impl Commands {
         records: Vec<RecordWrite>,
         conditions: Vec<Condition>,
     ) -> Result<(), Fault> {
-        let context = Context::current();
+        let context = Context::current().without_key_of_handler();
         let hashes = PayloadHashes::of_bytes(&event.payload);
         let mut call = self.admission.admit(&event.name, &event.payload, hashes, &context).await?;
         let writes = Writes { events: vec![event], records, conditions };

@@ -2,13 +2,14 @@
 //!
 //! - The key **of the process** is random at each start, and is kept only in memory. `tx.new_id()` uses it in the
 //!   commands that are called on this node.
-//! - The key **of the journal** is stored in a record, so backups have it too. `tx.new_id()` uses it in subscribers. It
-//!   is also the key with which commands that have `Private` fields are hashed.
+//! - The key **of the journal** is stored in a record, so backups have it too. `saga.id` uses it, and `tx.new_id()` in
+//!   subscribers. It is also the key with which commands that have `Private` fields are hashed.
 
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{Fault, HashKey, Offset, StreamName};
 use catga_host::Host;
+use catga_journal::Survives;
 use prost::Message;
 
 use super::commit::Writes;
@@ -35,7 +36,7 @@ struct JournalSecret {
     recorded_at: Offset,
 }
 
-/// A [`HashKey`] in a record, or in a request to a peer.
+/// A [`HashKey`] in a record, in the first event of a saga, or in a request to a peer.
 #[derive(Clone, Copy, PartialEq, Message)]
 #[prost(skip_debug)]
 pub(crate) struct EncodedKey {
@@ -57,6 +58,21 @@ impl Secrets {
     pub(crate) async fn for_delivery(&self, offset: Offset) -> Result<Option<HashKey>, Fault> {
         let secret = self.of_journal().await?;
         Ok(secret.filter(|secret| secret.recorded_at < offset).map(|secret| secret.key))
+    }
+
+    /// The key of `saga.id` for a new saga with this `stream`. `None` if its ids must not depend on the secret.
+    ///
+    /// It is derived, not drawn: a saga that begins again after a restore must get the same ids. It is not the secret
+    /// itself, since an exported saga has its key.
+    pub(crate) async fn for_saga(&self, stream: &StreamName) -> Result<Option<EncodedKey>, Fault> {
+        // A journal in memory has another secret at each start. A client that repeats its order after a restart would
+        // be charged again, under a second payment id.
+        if self.node.saga_id_salt.is_some() || is_in_memory(&self.node) {
+            return Ok(None);
+        }
+        let Some(secret) = self.of_journal().await? else { return Ok(None) };
+        let hash = secret.key.hash_bytes(stream.as_str().as_bytes());
+        Ok(Some(EncodedKey { low: hash as u64, high: (hash >> 64) as u64 }))
     }
 
     /// The secret key for hashing a command's payload. That hash tells a retry from a different command that reuses the
@@ -91,6 +107,12 @@ impl Secrets {
         };
         Ok(Some(self.of_journal.get_or_init(|| JournalSecret { key: key.into(), recorded_at })))
     }
+}
+
+/// True if the journal is new at each start.
+fn is_in_memory(node: &NodeContext) -> bool {
+    // A Redis server that does not sync also guarantees nothing, but its journal outlasts a restart of the nodes.
+    node.journal.guarantees().survives == Survives::Nothing && node.peers.is_none()
 }
 
 /// Draws a key. A real host gets the random numbers from the operating system, and a simulated host from its seed.

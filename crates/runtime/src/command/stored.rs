@@ -17,14 +17,23 @@ use xxhash_rust::xxh3::xxh3_128;
 /// The format in which values are written.
 const FORMAT: u8 = 1;
 
+/// The format of the first event of a saga that has a key for its ids. A build that skipped the key would go on with
+/// other ids.
+pub(crate) const FORMAT_WITH_ID_KEY: u8 = 7;
+
 /// Stored sends, first events of sagas and identities of shards may have any format up to this one. All these formats
 /// have the same messages.
-const FORMAT_MAX: u8 = 6;
+const FORMAT_MAX: u8 = FORMAT_WITH_ID_KEY;
 
 /// Encodes `value` after its format byte.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
+    encode_in(FORMAT, value)
+}
+
+/// Encodes `value` so that a build without that `format` refuses it.
+pub(crate) fn encode_in(format: u8, value: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + value.encoded_len());
-    bytes.push(FORMAT);
+    bytes.push(format);
     // `Message::encode` would compute the length a second time, only to check the capacity.
     value.encode_raw(&mut bytes);
     bytes.into()

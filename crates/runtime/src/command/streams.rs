@@ -45,7 +45,7 @@ use crate::command::releases::Releases;
 #[derive(Debug)]
 pub(crate) struct Streams {
     pub(super) node: Arc<NodeContext>,
-    people: Arc<PersonKeys>,
+    pub(super) people: Arc<PersonKeys>,
     releases: Arc<Releases>,
     indexes: Arc<Indexes>,
     pub(crate) tenants: StreamTenants,

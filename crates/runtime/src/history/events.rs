@@ -29,6 +29,7 @@ pub(crate) use self::past_state::{DELIVERY_WITH_TX, caller_has_tx, fold_one, fol
 use self::selection::{EventKind, Selection};
 use crate::HistoryCursor;
 use crate::base::context::{NodeContext, check_incarnation};
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 
 /// A selection of recorded events, and the methods that read them. [`Node::events`](crate::Node::events) selects all
@@ -46,8 +47,8 @@ pub struct Events {
     before: Option<HistoryCursor>,
     /// True if the newest events are read first.
     is_back: bool,
-    /// The tenant of the call that has created the selection. If it is `None`, the events of all tenants are read.
-    tenant: Option<Arc<str>>,
+    /// By default the tenant of the call that has created the selection.
+    scope: TenantScope,
     /// True if the tags are those of an operator, to which the rule of shards does not apply.
     has_operators_tags: bool,
 }
@@ -69,14 +70,14 @@ impl Events {
     /// Selects all events that the tenant of the current call may read.
     pub(crate) fn all(node: Arc<dyn Running>) -> Self {
         let selection = Selection::default();
-        let tenant = Context::current().tenant;
+        let scope = TenantScope::current();
         Self {
             node,
             selection,
             after: None,
             before: None,
             is_back: false,
-            tenant,
+            scope,
             has_operators_tags: false,
         }
     }
@@ -147,7 +148,13 @@ impl Events {
     /// Includes the streams of [other tenants](crate::Builder::separate_tenants). By default, a read is limited to what
     /// the tenant of the current call may see.
     pub fn all_tenants(mut self) -> Self {
-        self.tenant = None;
+        self.scope = TenantScope::All;
+        self
+    }
+
+    /// Reads for `tenant`, in place of the tenant of the current call.
+    pub fn of_tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
+        self.scope = TenantScope::Of(Some(tenant.into()));
         self
     }
 

@@ -249,19 +249,17 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares that an id passed to `Tx::person` means the same person in all tenants.
     ///
-    /// Without this option, the node reports the finding `person-id-shared` when two tenants use the same id, unless
-    /// the id contains a UUID.
+    /// Without this, each tenant has its own people.
     #[must_use]
     pub fn person_ids_are_global(mut self) -> Self {
         self.options.person_ids_are_global = true;
         self
     }
 
-    /// Sets the salt of `Saga::id` for the sagas that this node begins (`journal.saga_id_salt`). A saga that is already
-    /// open keeps its salt.
+    /// Derives `Saga::id` from `salt` in place of the journal's secret, for the sagas that this node begins
+    /// (`journal.saga_id_salt`). Zero means no salt. An open saga keeps its ids.
     ///
-    /// By default a new journal records a random salt, so that two installations never have the same ids. Zero means no
-    /// salt, as in a journal that has recorded none.
+    /// Journals with the same salt have the same ids, and a caller may be able to compute them.
     #[must_use]
     pub fn saga_id_salt(mut self, salt: u64) -> Self {
         self.options.saga_id_salt = Some(salt);

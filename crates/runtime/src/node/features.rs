@@ -18,7 +18,6 @@ use super::Node;
 use crate::applications::module_move::adopt;
 use crate::base::late::Late;
 use crate::command::Running;
-use crate::command::commit::Writes;
 use crate::command::people::{erase, person};
 use crate::leases;
 use crate::maintenance::people::{find_person, rotate_keys};
@@ -27,7 +26,7 @@ use crate::views::states::DeclaredStates;
 use crate::{
     Appending, Backup, BackupError, Backups, EventExport, EventImport, Events, Exports,
     ImportHandle, LeaseRequest, LeaseStatus, Listing, Pauses, People, SagaHandle, Sagas,
-    ScheduleStatus, Sends, StateHistory, States,
+    ScheduleStatus, Sends, StateHistory, States, Tenants,
 };
 
 /// How many people's encryption keys `load_people` loads concurrently. Loading one may take a call to another shard.
@@ -133,9 +132,9 @@ impl Node {
         States::new(Late::of(&node), declared.unwrap_or_else(DeclaredStates::without_indexes::<A>))
     }
 
-    /// The saga that the command `C` has begun under the idempotency key `key`.
+    /// The saga that the command `C` has begun under the idempotency key `key`, in the tenant of the current call.
     pub fn saga<C: Command>(&self, key: &str) -> SagaHandle<'_> {
-        self.sagas().get(C::NAME, key, None)
+        self.sagas().get(C::NAME, key, None).of_owner(None, catga_core::Context::current().tenant)
     }
 
     /// Lists the open sagas, and finds one by the name of its command.
@@ -237,17 +236,21 @@ impl Node {
         self.0.jobs.scheduler.resume_restored().await
     }
 
-    /// For `catga-testkit`: records an encoded event.
+    /// For `catga-testkit`: records an encoded event, for the current tenant.
     #[doc(hidden)]
     pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
-        let writes = Writes { events: vec![event], ..Writes::default() };
-        self.0.commands.request_writes(writes).await
+        self.0.commands.append_with_records(event, Vec::new()).await
     }
 
     /// Decrypts personal data, and erases people.
     pub fn people(&self) -> People {
         let running: Arc<dyn Running> = self.0.clone();
         People(Late::of(&running))
+    }
+
+    /// Assigns streams and people to a tenant, and removes what a tenant has.
+    pub fn tenants(&self) -> Tenants<'_> {
+        Tenants(&self.0.commands)
     }
 
     /// Whether the logs of this node may show the text of a fault, which may quote personal data.
@@ -265,7 +268,13 @@ impl Node {
         any_entry.map_or(ViewSet::STOPPED, |views| views.guarded.behind(offset))
     }
 
-    /// Erases the person whose id an operator has typed.
+    /// True if the program has declared that it has tenants.
+    #[doc(hidden)]
+    pub fn has_tenants(&self) -> bool {
+        self.0.context.has_tenants()
+    }
+
+    /// Erases the person whose id an operator has typed, in the tenant of the current call.
     #[doc(hidden)]
     pub fn erase_person<'a>(
         &'a self,

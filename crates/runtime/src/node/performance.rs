@@ -11,7 +11,7 @@ use catga_core::Offset;
 use crate::Node;
 use crate::base::context::NodeContext;
 use crate::base::error_cause::cause;
-use crate::base::error_texts::{ErrorWatch, shortened};
+use crate::base::error_texts::shortened;
 use crate::base::telemetry::{
     Contention, HotStream, HotStreams, NodeProfile, NotedCommands, SlowCommands,
 };
@@ -56,7 +56,8 @@ impl<'n> Performance<'n> {
     /// `since` is the offset up to which the journal was applied when the failed call began. If a person is erased
     /// after that offset, the text is no longer shown, since it may quote that person's data.
     pub fn kept_error(self, since: Offset, text: &str) -> String {
-        let cleaned = self.0.error_texts.clean(ErrorWatch(since), text);
+        let texts = &self.0.error_texts;
+        let cleaned = texts.clean(texts.watch_since(since), text);
         shortened(&cleaned)
     }
 

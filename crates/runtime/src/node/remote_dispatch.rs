@@ -21,6 +21,7 @@ use crate::base::telemetry::{Stage, Stopwatch};
 use crate::command::durable::CommandVersions;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
+use crate::command::faults::secret_reply;
 use crate::command::forward::CommandParts;
 use crate::command::releases::peer_fields;
 use crate::command::views::Views;
@@ -115,8 +116,12 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
             check_incarnation(&*commands.node.journal, seen)?;
         }
         let has_peers = true;
-        let Payload { bytes: payload, hashes, has_private } =
+        let Payload { bytes: payload, hashes, has_private, has_secret_reply } =
             payload(&mut Some(message), has_peers)?;
+        // Only a handler with a `Tx` takes a forwarded command.
+        if has_secret_reply {
+            return Err(secret_reply(M::NAME).into());
+        }
 
         let mut call = commands.admission.admit_call(M::NAME, &payload, hashes, context).await?;
         if has_private {

@@ -50,7 +50,8 @@ fn record_kinds() -> [RecordKind; 6] {
         RecordKind {
             kind: Kind::TENANTS,
             prefix: tenants::OWNER_PREFIX.into(),
-            counts: |_, _| true,
+            // The lines of a stream with an owner name that owner.
+            counts: |_, owner| owner.is_empty(),
         },
         // The record of an erased person is empty. An inbox stores the keys of failed messages as people too.
         RecordKind {

@@ -46,8 +46,12 @@ pub struct Sends<'n>(pub(crate) &'n SendRuntime);
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct SendStatus {
-    /// The parts of its name, joined by `/`; a UUID if the program has chosen none.
+    /// The parts of its name, joined by `/`; a UUID if the program has chosen none. The name of a tenant's send ends with
+    /// `%@` and that tenant.
     pub name: String,
+    /// The tenant for which it runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The name of its command.
     pub command: String,
     /// The command as JSON. Only [`Sends::get`] returns it; in a listing it is `None`.
@@ -254,6 +258,7 @@ impl<'a> Sends<'a> {
         self.0.scheduler.node.error_texts.show(&mut last_error);
         SendStatus {
             name: name.to_owned(),
+            tenant: record.context.tenant,
             command: record.command.name,
             payload: None,
             due: due.map(|due| self.0.scheduler.now().wall_at(downtimes.apply(due))),

@@ -10,7 +10,7 @@ use catga_core::{Context, EncodedCommand, Fault, FaultCode};
 use super::SendRecord;
 use super::concurrency::LanePlace;
 use crate::command::Commands;
-use crate::command::admission::call_context::{check_tenant, idempotency_key};
+use crate::command::admission::call_context::idempotency_key;
 use crate::command::admission::saga_keys::admit_saga;
 use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
@@ -54,7 +54,7 @@ pub(super) fn check_key_of_send(
 /// command in the current schema.
 ///
 /// # Errors
-/// Besides faults of the journal: when the send has a key, and the saga of that key has another tenant or payload.
+/// Besides faults of the journal: when the send has a key, and the saga of that key has another payload.
 pub(super) async fn begin_by_send(
     commands: &Commands,
     send: &SendRecord,
@@ -70,7 +70,7 @@ pub(super) async fn begin_by_send(
         events_from: send.sent_at,
         cause: Some(send.cause_of_handler()),
         series: send.series_id().unwrap_or_default(),
-        id_salt: commands.saga_salt.get(&commands.node).await?,
+        id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,
         ..RunStart::default()
     };
@@ -80,16 +80,17 @@ pub(super) async fn begin_by_send(
     let id = match &send.key {
         Some(key) => {
             start.tuple_order = (schemas.order)(payload).map_or(0, |order| order.lists);
-            call = Some(context_of_call(send, key));
-            SagaId::new(name, key, None)
+            SagaId::of_key(journal, name, key, call.insert(context_of_call(send, key))).await?
         }
         None => SagaId::new(name, &send.id, send.context.principal.as_deref()),
     };
+    start.id_key = commands.secrets.for_saga(id.stream()).await?;
 
     if let Some(saga) = Instance::load(journal, &id).await? {
-        let Some(call) = call else { return Ok(None) };
+        if call.is_none() {
+            return Ok(None);
+        }
         let existing = &saga.history.began;
-        check_tenant(&commands.node, name, &call, existing.context.tenant.as_deref())?;
 
         let mut is_same_payload = existing.digest == start.digest
             && !tuples_differ(existing.tuple_order, start.tuple_order);

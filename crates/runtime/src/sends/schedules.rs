@@ -26,7 +26,7 @@ mod status;
 
 use std::time::Duration;
 
-use catga_core::{Command, EncodedCommand, Fault, Retry, SendPolicy, Timestamp};
+use catga_core::{Command, EncodedCommand, Fault, Retry, SendPolicy, Timestamp, check_tenant_name};
 use catga_host::BoxFuture;
 
 use self::cron::Cron;
@@ -75,6 +75,7 @@ pub struct Schedule {
     missed: Missed,
     /// The retries and the timeout of each occurrence.
     policy: SendPolicy,
+    tenant: Option<String>,
     /// The name of the command.
     command: &'static str,
     make: MakeCommand,
@@ -117,6 +118,7 @@ pub(crate) struct CheckedSchedule {
     missed: Missed,
     /// The retries and the timeout of each occurrence.
     policy: SendPolicy,
+    tenant: Option<String>,
     /// The name of the command.
     pub(super) command: &'static str,
     make: MakeCommand,
@@ -139,6 +141,7 @@ impl Schedule {
             cron: Cron::parse(cron),
             missed: Missed::default(),
             policy: SendPolicy::default(),
+            tenant: None,
             command: C::NAME,
             make: Box::new(move |at| EncodedCommand::of(&command(at))),
             run: CheckedSchedule::run_boxed,
@@ -149,6 +152,13 @@ impl Schedule {
     #[must_use]
     pub fn missed(self, missed: Missed) -> Self {
         Self { missed, ..self }
+    }
+
+    /// Runs each occurrence for `tenant`. For all tenants, let the handler send a job for each with
+    /// [`tenant`](catga_core::SendOptions::tenant).
+    #[must_use]
+    pub fn tenant(self, tenant: impl Into<String>) -> Self {
+        Self { tenant: Some(tenant.into()), ..self }
     }
 
     /// Gives each occurrence this [`retry`](catga_core::SendOptions::retry).
@@ -169,9 +179,10 @@ impl Schedule {
     pub(crate) fn check(
         self,
         catalog: &Catalog,
+        has_tenants: bool,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self { name, text, cron, missed, policy, command, make, run } = self;
+        let Self { name, text, cron, missed, policy, tenant, command, make, run } = self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
         if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {
@@ -182,8 +193,16 @@ impl Schedule {
         }
         catalog.check_source_of(command).map_err(invalid)?;
         policy.check().map_err(invalid)?;
+        if let Some(tenant) = &tenant {
+            check_tenant_name(tenant).map_err(invalid)?;
+            if !has_tenants {
+                return Err(invalid(
+                    "it has a tenant; add `.separate_tenants()` to the builder".to_owned(),
+                ));
+            }
+        }
         let cron = cron.map_err(invalid)?;
-        Ok(CheckedSchedule { name, cron, missed, policy, command, make, run })
+        Ok(CheckedSchedule { name, cron, missed, policy, tenant, command, make, run })
     }
 }
 

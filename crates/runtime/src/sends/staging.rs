@@ -11,6 +11,7 @@ use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
 use super::{SendRecord, key};
+use crate::calls::request::check_names_of_job;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::ids::origin_of_send;
@@ -36,22 +37,27 @@ pub(crate) fn stage(
     let now = Now::of(commands);
     let context = StoredContext::new(sender.context, sender.id);
     if sends.len() > 1 {
-        check_commands(&commands.node, sends);
+        check_commands(sends)?;
     }
 
     let mut writes = Writes::default();
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency, policy } => {
+            StagedSend::Send { command, due, name, key, concurrency, policy, tenant } => {
+                commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;
                 }
+                check_names_of_job(commands, command, sender.context).map_err(Fault::invalid)?;
                 let origin = origin_of_send(&sender.origin, index, command);
                 let is_of_series = series.contains(&*command.name);
                 let command = to_stored(commands, command)
                     .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
                 let mut record = SendRecord::new(commands, &origin, command, context.clone());
+                if tenant.is_some() {
+                    record.context.tenant.clone_from(tenant);
+                }
                 record.key.clone_from(key);
                 record.limit = concurrency.as_ref().map(|(key, most)| Limit::new(key, *most));
 

@@ -1,12 +1,15 @@
 //! Tells a program what has become of a named send: [`Sends::state`].
 
 use catga_core::saga::StepResult;
-use catga_core::{Command, Context, EncodedRejection, Failure, Fault, FaultCode, StreamKey};
+use catga_core::{
+    Command, Context, EncodedRejection, Failure, Fault, FaultCode, StreamKey, owned_name,
+};
 use serde::{Deserialize, Serialize};
 
 use super::kept_status::{KeptStatus, SendEnd, ended_key, open_key};
 use super::stored::StoredSend;
 use super::{SendRuntime, Sends};
+use crate::base::context::NodeContext;
 use crate::base::failure_events::send_name;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::{read, unreadable};
@@ -62,10 +65,8 @@ impl Sends<'_> {
     /// What has become of the send `name`, whose command is a `C`.
     ///
     /// After its end, a send is found only for the time of its [`keep_status`](catga_core::SendOptions::keep_status).
-    /// The result is `None` after that time, for an unknown name, for the send of another command, and in a call with
-    /// a tenant for the send of another tenant.
-    ///
-    /// All tenants share the names of sends. If their ids can be equal, name a send as in `("export", tenant, id)`.
+    /// The result is `None` after that time, for an unknown name, for the send of another command, and for
+    /// a send of another tenant than that of the current call.
     ///
     /// The read is linearizable, and works on any node. With shards, ask the shard whose transaction has made the send.
     /// A reply of an earlier release is upcast by the command's `past_reply`.
@@ -95,9 +96,27 @@ async fn find(
     tenant: Option<&str>,
 ) -> Result<Option<Found>, Fault> {
     let node = &sends.scheduler.node;
-    let journal = node.current_journal().await?;
+    node.check_tenant(tenant)?;
+    node.current_journal().await?;
+    if let Some(tenant) = tenant
+        && let Some(found) =
+            find_stored(node, &owned_name(name, tenant), command, Some(tenant)).await?
+    {
+        return Ok(Some(found));
+    }
+    // Earlier releases have stored the sends of tenants under the plain name too.
+    find_stored(node, name, command, tenant).await
+}
+
+async fn find_stored(
+    node: &NodeContext,
+    name: &str,
+    command: &str,
+    tenant: Option<&str>,
+) -> Result<Option<Found>, Fault> {
+    let journal = &*node.journal;
     let is_wanted = |found_command: &str, found_tenant: Option<&str>| {
-        found_command == command && tenant.zip(found_tenant).is_none_or(|(own, other)| own == other)
+        found_command == command && found_tenant == tenant
     };
 
     // The records are read one by one. The loop repeats if the send has begun or ended meanwhile: both change its open

@@ -13,7 +13,9 @@ use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
 use super::job::QUEUE;
+use super::kept_status::{KeptStatus, SendEnd};
 use super::{SendRecord, key};
+use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -131,6 +133,16 @@ impl StoredSend {
         }
         if let Some(retry) = self.retry_pointer() {
             writes.delete(retry);
+        }
+        writes
+    }
+
+    /// As [`removal`](Self::removal), for a send that will not run. A kept status then says so.
+    pub(crate) fn discarding(&mut self, node: &NodeContext) -> Writes {
+        let mut writes = self.removal();
+        let end = if self.record.is_dead_letter() { SendEnd::Dead } else { SendEnd::Cancelled };
+        if let Some(status) = KeptStatus::of(&self.record, end) {
+            status.close(&self.name, node, &mut writes);
         }
         writes
     }

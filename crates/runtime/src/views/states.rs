@@ -10,22 +10,24 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Context, Fault, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
+    Aggregate, Fault, HandlerScope, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
 };
 use catga_journal::Watermark;
 
 pub use self::list::List;
 use super::indexes::reader::Caller;
 use super::indexes::{AnyState, Indexer};
+use crate::base::context::NodeContext;
 use crate::base::late::Late;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 use crate::history::events::caller_has_tx;
 
 /// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
 ///
 /// A service gets it from [`Wiring::states`](crate::Wiring::states), and other code from
-/// [`Node::states`](crate::Node::states). Each read sees all that this node has applied, so it has the read level of the
-/// query that makes it.
+/// [`Node::states`](crate::Node::states). In a query, each read has the level of that query. In a handler with a `Tx`, it
+/// sees all that this node has applied. Anywhere else it is linearizable, as in an authenticator.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -80,7 +82,8 @@ pub struct States<A> {
 struct StateSource {
     node: Late<dyn Running>,
     declared: DeclaredStates,
-    reads_all_tenants: bool,
+    /// `None` if each read is made for the tenant of the current call.
+    scope: Option<TenantScope>,
     is_unguarded: bool,
 }
 
@@ -109,7 +112,7 @@ impl DeclaredStates {
 
 impl<A: Aggregate> States<A> {
     pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates) -> Self {
-        let source = StateSource { node, declared, reads_all_tenants: false, is_unguarded: false };
+        let source = StateSource { node, declared, scope: None, is_unguarded: false };
         Self { source, aggregate: PhantomData }
     }
 
@@ -130,14 +133,13 @@ impl<A: Aggregate> States<A> {
         let stream = StreamName::of::<A>(key);
         let node = self.source.node.get()?;
         let commands = node.commands();
-        let caller = self.source.begin_read();
-        let tenant = caller.tenant.as_deref();
+        let caller = self.source.begin_read(&commands.node).await?;
         commands.node.copied.check_own(&stream)?;
 
         // The first condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() }
             && let Some(indexer) = &self.source.declared.indexer
-            && let Some(state) = indexer.stored_state(commands, &stream, tenant).await
+            && let Some(state) = indexer.stored_state(commands, &stream, &caller.scope).await
         {
             return Ok(Some(typed(state)));
         }
@@ -145,7 +147,7 @@ impl<A: Aggregate> States<A> {
         let state = Box::pin(read_state::<A>(&*commands.streams, &stream)).await;
         // The tenant is checked after the read, since another tenant may begin the stream meanwhile. An error of the
         // fold may quote the stream's events, so it comes last too.
-        commands.streams.tenants.admit(&stream, tenant).await?;
+        commands.streams.tenants.admit_read(&stream, &caller.scope).await?;
         state
     }
 
@@ -158,7 +160,17 @@ impl<A: Aggregate> States<A> {
     /// Returns states that also read the streams of [other tenants](crate::Builder::separate_tenants).
     #[must_use]
     pub fn all_tenants(&self) -> Self {
-        let source = StateSource { reads_all_tenants: true, ..self.source.clone() };
+        self.within(TenantScope::All)
+    }
+
+    /// Returns states that read for `tenant`, in place of the tenant of the current call.
+    #[must_use]
+    pub fn of_tenant(&self, tenant: impl Into<Arc<str>>) -> Self {
+        self.within(TenantScope::Of(Some(tenant.into())))
+    }
+
+    fn within(&self, scope: TenantScope) -> Self {
+        let source = StateSource { scope: Some(scope), ..self.source.clone() };
         Self { source, aggregate: PhantomData }
     }
 
@@ -172,13 +184,20 @@ impl<A: Aggregate> States<A> {
 }
 
 impl StateSource {
-    /// Notes the read for the guards of the current handler, and returns who reads.
-    fn begin_read(&self) -> Caller {
+    /// Notes the read for the guards of the current handler, and returns who reads. Outside of a query and of a
+    /// transaction, nothing has waited for the acknowledged writes yet, so it does.
+    async fn begin_read(&self, node: &NodeContext) -> Result<Caller, Fault> {
         if !self.is_unguarded {
             self.declared.view.note_read();
         }
-        let tenant = if self.reads_all_tenants { None } else { Context::current().tenant };
-        Caller { tenant, needs_guard: !self.is_unguarded && caller_has_tx() }
+        let scope = self.scope.clone().unwrap_or_else(TenantScope::current);
+        node.check_tenant(scope.tenant())?;
+
+        let has_tx = caller_has_tx();
+        if node.peers.is_some() && !has_tx && !HandlerScope::is_query() {
+            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
+        }
+        Ok(Caller { scope, needs_guard: !self.is_unguarded && has_tx })
     }
 }
 

@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use catga_core::secret_fields::with_passwords;
 use catga_core::{
-    Answer, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle, Message, Plain,
-    Request, Scope, Staged, Tx, Wire, check,
+    Answer, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle, Message,
+    Plain, Request, Scope, Staged, Tx, Wire, check,
 };
 
 use super::Given;
@@ -52,16 +52,15 @@ impl Given {
         }
         let message = with_passwords(|| round_trip::<M, M>(&message, "it"));
         let mut tx = self.tx();
-        let answer = service.handle(message, S::Scope::enter(&mut tx)).await;
-        let answer = match answer {
+        let handling = async { service.handle(message, S::Scope::enter(&mut tx)).await };
+        let answer = match self.current_call().scope(handling).await {
             Ok(reply) => Ok(round_trip::<M, _>(&reply, "its reply")),
             Err(Failure::Domain(error)) => {
                 Err(Failure::Domain(round_trip::<M, _>(&error, "its error")))
             }
             Err(Failure::Fault(fault)) => Err(Failure::Fault(fault)),
         };
-        let (answer, staged) = self.settle(&name, answer, tx);
-        let mut then = self.then(&name, answer, staged);
+        let mut then = self.finish(&name, answer, tx);
         then.given.readers.fallback = Some(reader::<M>());
         then
     }
@@ -120,11 +119,14 @@ impl Given {
         &self,
         function: impl AsyncFnOnce(&mut Tx) -> Answer<R, E>,
     ) -> Then<R, E> {
-        const NAME: &str = "the function";
         let mut tx = self.tx();
-        let answer = function(&mut tx).await;
-        let (answer, staged) = self.settle(NAME, answer, tx);
-        self.then(NAME, answer, staged)
+        let answer = self.current_call().scope(async { function(&mut tx).await }).await;
+        self.finish("the function", answer, tx)
+    }
+
+    /// The given context as the current one. `tx.for_tenant` can change it, even if it is empty.
+    fn current_call(&self) -> CurrentCall {
+        CurrentCall::of(&self.context).enter(CurrentCall::nested)
     }
 
     pub(crate) fn tx(&self) -> Tx {
@@ -139,7 +141,14 @@ impl Given {
         answer: Answer<R, E>,
         staged: Staged,
     ) -> Then<R, E> {
-        Then { name: name.to_owned(), given: self.clone(), answer, staged }
+        let tenant = self.context.tenant.clone();
+        Then { name: name.to_owned(), given: self.clone(), answer, staged, tenant }
+    }
+
+    fn finish<R, E: DomainError>(&self, name: &str, answer: Answer<R, E>, tx: Tx) -> Then<R, E> {
+        let tenant = tx.context().tenant.clone();
+        let (answer, staged) = self.settle(name, answer, tx);
+        Then { tenant, ..self.then(name, answer, staged) }
     }
 
     /// Returns the answer and the effect that a node would record for the result of a handler.
@@ -157,6 +166,7 @@ impl Given {
         if !is_recorded {
             return (answer, Staged::default());
         }
+        let tenant = tx.context().tenant.clone();
         let mut staged = match tx.finish() {
             Ok(staged) => staged,
             Err(fault) => return (Err(Failure::Fault(fault)), Staged::default()),
@@ -166,6 +176,9 @@ impl Given {
             staged.events.clear();
             staged.sends.clear();
             staged.boundaries.clear();
+        }
+        if let Err(fault) = self.past.admit_events(&staged, tenant.as_deref()) {
+            return (Err(Failure::Fault(fault)), Staged::default());
         }
         if let Some(end) = staged.events.iter().find_map(|event| self.past.end_of(&event.stream)) {
             return (Err(Fault::stream_ended(&end.meta.stream).into()), Staged::default());

@@ -32,7 +32,7 @@ impl<S, C: Command> SagaEnd<S, C> {
         then.given.readers.fallback = Some(reader::<C>());
         for event in events {
             then.staged.events.push(unrecorded(event));
-            then.given.past.record(unrecorded(event), event.meta.at);
+            then.given.past.record(unrecorded(event), event.meta.at, event.meta.tenant.clone());
         }
         Self { then, kept: kept(steps), service, faults: faults.to_owned() }
     }

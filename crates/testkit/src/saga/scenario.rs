@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Fault, NewEvent, Position, RecordedEvent};
+use catga_core::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
 use catga_runtime::{Builder, Limits, Node, SagaHandle, SagaSummary, StepState};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -48,7 +48,7 @@ pub(super) struct Scenario {
 pub(super) struct RunningSaga {
     pub(super) node: Node,
     command: &'static str,
-    principal: Option<Arc<str>>,
+    key_owner: Option<Arc<str>>,
     began: Instant,
     /// The position of the last given event.
     given_upto: Position,
@@ -79,22 +79,37 @@ impl Scenario {
         host.set_wall(given.past.events().first().map_or(given.now(), |first| first.meta.at));
         limits.retry_period = RETRY_PERIOD;
         let builder = builder.host(host.clone()).limits(limits).personal_data(NoCipher);
+        let builder = given.past.tenants.declare(builder);
         let node = builder.start().await.map_err(|error| error.to_string())?;
         for event in given.past.events() {
             host.set_wall(event.meta.at);
-            node.publish_encoded(unrecorded(event)).await.map_err(node_failed)?;
+            self.publish(&node, unrecorded(event), event.meta.tenant.clone()).await?;
         }
         // The views catch up.
         sleep(MOMENT).await;
         host.set_wall(given.now());
-        let (principal, given_upto) = (given.context.principal.clone(), node.position());
+        let given_upto = node.position();
         Ok(RunningSaga {
             node,
             command: self.command,
-            principal,
+            key_owner: self.context().owner_of_key(),
             began: Instant::now(),
             given_upto,
         })
+    }
+
+    async fn publish(
+        &self,
+        node: &Node,
+        event: NewEvent,
+        tenant: Option<Arc<str>>,
+    ) -> Result<(), String> {
+        let mut context = Context::default();
+        // The events of an incident may have tenants although the test has none.
+        if self.given.past.tenants.are_separate {
+            context.tenant = tenant;
+        }
+        CurrentCall::of(&context).scope(node.publish_encoded(event)).await.map_err(node_failed)
     }
 
     /// Advances time until all work is done, and returns the events of the run.
@@ -111,7 +126,8 @@ impl Scenario {
             sleep(time.saturating_sub(saga.began.elapsed())).await;
             match action {
                 ScenarioAction::Publish(event) => {
-                    saga.node.publish_encoded(event.clone()).await.map_err(node_failed)?
+                    let tenant = self.given.context.tenant.clone();
+                    self.publish(&saga.node, event.clone(), tenant).await?;
                 }
                 ScenarioAction::Cancel => saga.clone().cancel().await,
             }
@@ -151,7 +167,7 @@ impl Scenario {
 
 impl RunningSaga {
     pub(super) fn handle(&self) -> SagaHandle<'_> {
-        self.node.sagas().get(self.command, KEY, self.principal.as_deref())
+        self.node.sagas().get(self.command, KEY, self.key_owner.as_deref())
     }
 
     fn handle_of(&self, saga: &SagaSummary) -> SagaHandle<'_> {
@@ -202,7 +218,8 @@ impl RunningSaga {
     }
 
     async fn events(&self) -> Result<Vec<RecordedEvent>, Fault> {
-        let (mut reader, mut events) = (self.node.events().after(self.given_upto), Vec::new());
+        let mut reader = self.node.events().all_tenants().after(self.given_upto);
+        let mut events = Vec::new();
         loop {
             let page = reader.page(PAGE).await?;
             // The claims of unique values are decisions of the program.

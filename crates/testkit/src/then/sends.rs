@@ -7,8 +7,8 @@ use super::Then;
 
 /// Checks of the sends.
 impl<R: fmt::Debug, E: DomainError> Then<R, E> {
-    /// Checks that the handler made the same sends and unsends as `expected`: the same commands and options, in
-    /// the same order.
+    /// Checks that the handler made the same sends and unsends as `expected`: the same commands, options and
+    /// tenants, in the same order. A send without `.tenant(…)` has the tenant for which the handler has acted.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -50,21 +50,33 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
     #[track_caller]
     fn expect_sends(&self, step: &str, expected: &[StagedSend]) {
-        let sent = &self.staged.sends;
+        let sent = self.with_tenants(&self.staged.sends);
+        let expected = self.with_tenants(expected);
         assert!(
             sent == expected,
             "{step}, after {}:\n  expected\n{}  sent\n{}  and it {}",
             self.name,
-            listed(expected),
-            listed(sent),
+            listed(&expected),
+            listed(&sent),
             self.answered()
         );
+    }
+
+    /// Gives the handler's tenant to each send that names none.
+    fn with_tenants(&self, sends: &[StagedSend]) -> Vec<StagedSend> {
+        let mut sends = sends.to_vec();
+        for send in &mut sends {
+            if let StagedSend::Send { tenant: tenant @ None, .. } = send {
+                *tenant = self.tenant.as_deref().map(str::to_owned);
+            }
+        }
+        sends
     }
 }
 
 fn listed(sends: &[StagedSend]) -> String {
     super::numbered(sends.iter().map(|send| match send {
-        StagedSend::Send { command, due, name, key, concurrency, policy } => {
+        StagedSend::Send { command, due, name, key, concurrency, policy, tenant } => {
             let due = match due {
                 Due::After(wait) if wait.is_zero() => "at once".to_owned(),
                 Due::After(wait) => format!("after {wait:?}"),
@@ -72,12 +84,14 @@ fn listed(sends: &[StagedSend]) -> String {
             };
             let name = name.as_ref().map(|name| format!(", named {name}")).unwrap_or_default();
             let key = key.as_ref().map(|key| format!(", with the key {key}")).unwrap_or_default();
+            let tenant = tenant.as_ref().map(|tenant| format!(", for the tenant {tenant}"));
+            let tenant = tenant.unwrap_or_default();
             let limit = concurrency.as_ref().map(|(key, n)| format!(", {n} at a time for {key}"));
             let limit = limit.unwrap_or_default();
             let has_policy = *policy != SendPolicy::default();
             let policy = if has_policy { format!(", with {policy:?}") } else { String::new() };
             let payload = payload_json(&command.payload);
-            format!("`{}` {payload} {due}{name}{key}{limit}{policy}", command.name)
+            format!("`{}` {payload} {due}{tenant}{name}{key}{limit}{policy}", command.name)
         }
         StagedSend::Unsend(name) => format!("unsend {name}"),
     }))

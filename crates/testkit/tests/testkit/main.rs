@@ -9,4 +9,5 @@ mod planted_bugs;
 mod sagas;
 mod shards;
 mod states;
+mod tenants;
 mod virtual_host;

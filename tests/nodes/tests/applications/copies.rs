@@ -13,6 +13,7 @@ async fn publish(shop: &Shop, account: u32, cents: i64) {
 fn each_event_is_copied_once_and_in_order_with_its_caller() {
     run(1, async |host| {
         let mut shop = Shop::new(&host, function!(|_| Ok(0)));
+        shop.has_tenants = true;
         shop.restart(PAYMENTS).await;
         shop.node(PAYMENTS)
             .send(Charge { cents: 1 })
@@ -31,6 +32,7 @@ fn each_event_is_copied_once_and_in_order_with_its_caller() {
         let first = async |it| {
             shop.node(it)
                 .events()
+                .all_tenants()
                 .of::<Charged>()
                 .page(1)
                 .await
@@ -243,21 +245,27 @@ fn a_saga_that_gets_an_old_event_of_a_lagging_copy_is_reported() {
 }
 
 #[test]
-fn background_work_that_decrypts_needs_root_keys_and_the_erasures_of_its_source() {
+fn an_error_that_quotes_imported_data_does_not_outlast_the_erasure() {
     struct Mailer(catga::applications::ImportHandle);
     #[service]
     impl Mailer {
-        #[subscriber(name = "mail", each = "cluster", from = "start")]
+        #[subscriber(name = "mail", each = "cluster", from = "start", on_failure = "pass")]
         async fn mail(&self, event: &Signed) -> Result<(), Fault> {
-            self.0.decrypt(&event.name).await.map(drop)
+            let name = self.0.decrypt(&event.name).await?.unwrap_or_default();
+            Err(Fault::invalid(format!("{name} has no address")))
+        }
+
+        #[subscriber(name = "book", each = "cluster", from = "start", on_failure = "pass")]
+        async fn book(&self, event: &Charged) -> Result<(), Fault> {
+            Err(Fault::invalid(format!("account {} is closed", event.account)))
         }
     }
-    for (has_keys, has_erasures) in [(false, true), (true, false), (true, true)] {
+    for (has_keys, has_erasures) in [(false, false), (false, true), (true, false), (true, true)] {
         run(1, async |host| {
             let mut shop = Shop::new(&host, function!(|_| Ok(0)));
             shop.restart(PAYMENTS).await;
             shop.node(PAYMENTS).send(Sign("Ann".to_owned())).await.expect("signed");
-            let import = import(&shop.calls, "orders").events::<(Signed,)>();
+            let import = import(&shop.calls, "orders").events::<(Signed, Charged)>();
             let mut builder = Catga::builder().service(|it| Mailer(it.import("payments")));
             builder =
                 builder.import(if has_erasures { import.erase_with_source() } else { import });
@@ -267,9 +275,25 @@ fn background_work_that_decrypts_needs_root_keys_and_the_erasures_of_its_source(
             }
             let node =
                 Box::pin(shop.machines.assign(ORDERS, builder).start()).await.expect("it starts");
-            shop.pass(SECOND).await;
-            let is_found = node.health().findings.iter().any(|it| it.code == "import-unerasable");
-            assert_eq!(is_found, !(has_keys && has_erasures));
+            let error_of = async |subscriber: &str| {
+                shop.pass(MINUTE).await;
+                let mut letters = node.dead_letters(subscriber).await.expect("listed");
+                letters.pop().expect("a dead letter").error
+            };
+
+            let is_erasable = has_keys && has_erasures;
+            let error = error_of("mail").await;
+            assert!(error.contains(FaultCode::InvalidMessage.as_str()), "{error}");
+            assert_eq!(error.contains("Ann has no address"), is_erasable, "{error}");
+            assert_eq!(error.contains("`.erase_with_source()`"), !is_erasable, "{error}");
+
+            publish(&shop, 1, 5).await;
+            let unrelated = error_of("book").await;
+            assert!(unrelated.contains("account 1 is closed"), "{unrelated}");
+
+            shop.node(PAYMENTS).people().erase("ann", "asked").await.expect("erased");
+            let error = error_of("mail").await;
+            assert!(!error.contains("Ann has no address"), "{error}");
         });
     }
 }

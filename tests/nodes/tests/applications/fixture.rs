@@ -229,6 +229,8 @@ pub(crate) struct Shop {
     pub(crate) till: Arc<Till>,
     pub(crate) function: Function,
     pub(crate) configure: fn(Import<PaymentsApi>) -> Import<PaymentsApi>,
+    /// Whether both applications have tenants, who share the accounts.
+    pub(crate) has_tenants: bool,
     pub(crate) machines: TestCluster,
     dirs: [&'static str; 2],
     nodes: [Option<Node>; 2],
@@ -243,6 +245,7 @@ impl Shop {
             till: Arc::default(),
             function,
             configure: |import| import.events::<(Charged,)>(),
+            has_tenants: false,
             machines: TestCluster::on_raft(host, host.seed(), 2),
             dirs: ["/data"; 2],
             nodes: [None, None],
@@ -280,10 +283,13 @@ impl Shop {
 
     async fn start_again(&mut self, application: usize) {
         let till = self.till.clone();
-        let builder = match application {
+        let mut builder = match application {
             ORDERS => orders(self.function, (self.configure)(import(&self.calls, "orders"))),
             _ => Catga::builder().service(|_| Payments(till)).export(export(&self.calls)),
         };
+        if self.has_tenants {
+            builder = builder.separate_tenants().shared_by_tenants::<Account>();
+        }
         let keys = RootKeys::parse(&format!("{application}").repeat(64)).expect("a key");
         let builder = self.machines.assign(application, builder.personal_data(keys));
         let node = Box::pin(builder.data_dir(self.dirs[application]).start()).await;
@@ -379,6 +385,6 @@ impl Shop {
 }
 
 pub(crate) async fn charges(node: &Node) -> Vec<i64> {
-    let page = node.events().of::<Charged>().page(1000).await.expect("readable");
+    let page = node.events().all_tenants().of::<Charged>().page(1000).await.expect("readable");
     page.events.iter().map(|event| event.decode::<Charged>().expect("a charge").cents).collect()
 }

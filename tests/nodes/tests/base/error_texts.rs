@@ -68,7 +68,7 @@ impl Club {
 #[service]
 impl Club {
     async fn enrol(&self, cmd: Enrol, tx: &mut Tx) -> Answer<Personal<String>> {
-        let address: Personal<String> = tx.person(&1_u32).await?.encrypt(&cmd.0)?;
+        let address: Personal<String> = tx.numbered_person(&1_u32).await?.encrypt(&cmd.0)?;
         tx.append(Enrolled { member: 1, address: address.clone() });
         tx.send(Greet(address.clone())).named("plain");
         tx.send(GreetInTx(address.clone())).named("with-tx");

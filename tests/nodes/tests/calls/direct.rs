@@ -6,6 +6,14 @@ use catga::{Call, Layer, Settled};
 
 use crate::fixture::*;
 
+async fn with_tenants(mut shop: Shop) -> Shop {
+    shop.has_tenants = true;
+    shop.restart(PAYMENTS).await;
+    shop.restart(ORDERS).await;
+    shop.pass(SECOND).await;
+    shop
+}
+
 #[test]
 fn a_command_takes_effect_once_however_its_messages_travel() {
     run(1, async |host| {
@@ -26,7 +34,7 @@ fn a_command_takes_effect_once_however_its_messages_travel() {
 #[test]
 fn a_key_belongs_to_its_user_its_tenant_and_its_application() {
     run(1, async |host| {
-        let shop = Shop::without_saga(&host).await;
+        let shop = with_tenants(Shop::new(&host, function!(|_| Ok(0)))).await;
         let tool = Catga::builder().host(host.clone()).import(import(&shop.calls, "backoffice"));
         let (tool, orders) = (tool.start().await.expect("it starts"), shop.node(ORDERS));
         let charge = |node| Node::send(node, Charge { cents: 1 }).key("k");
@@ -55,10 +63,10 @@ fn a_blank_key_is_a_finding_of_the_node_that_sends_it() {
 #[test]
 fn only_a_trusted_caller_names_the_user() {
     run(1, async |host| {
-        let shop = Shop::without_saga(&host).await;
+        let shop = with_tenants(Shop::new(&host, function!(|_| Ok(0)))).await;
         let client = async |name| {
             let builder = Catga::builder().host(host.clone()).import(import(&shop.calls, name));
-            builder.start().await.expect("it starts")
+            builder.separate_tenants().start().await.expect("it starts")
         };
         let as_ann = async |node: &Node| node.ask(WhoAmI).principal("änn").tenant("acme").await;
         assert_eq!(as_ann(shop.node(ORDERS)).await.as_deref(), Ok("änn (acme)"));

@@ -75,7 +75,7 @@ impl Lists {
     }
 
     async fn register(&self, cmd: Register, tx: &mut Tx) -> Answer<Personal<u32>> {
-        Ok(tx.person(&cmd.0).await?.encrypt(&cmd.0)?)
+        Ok(tx.numbered_person(&cmd.0).await?.encrypt(&cmd.0)?)
     }
 
     #[subscriber(name = "mail", each = "node", from = "start")]

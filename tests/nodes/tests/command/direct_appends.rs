@@ -144,9 +144,7 @@ fn events_that_would_make_their_stream_unreadable_are_refused() {
         for (append, code) in refused {
             assert_eq!(outcome(append.await), Err(code));
         }
-        node.append(read(1)).key("k").tenant("north").await.expect("appended");
-        let of_other = node.append(read(1)).key("k").tenant("south").await;
-        assert_eq!(outcome(of_other), Err(FaultCode::InvalidMessage));
+        node.append(read(1)).await.expect("appended");
         assert_eq!(node.send(Remove(1)).await, Ok(1));
     });
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga::prelude::*;
 use catga::{Builder, DataDir, EventMeta, OnDisk, TraceContext};
 use catga_tests::TestCluster;
-use catga_tests::shop::StockAdded;
+use catga_tests::shop::{Shelf, StockAdded};
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "note.write")]
@@ -70,7 +70,8 @@ impl Notes {
 }
 
 fn notes() -> Builder {
-    Catga::builder().service(|n| Notes { origins: n.projection() })
+    let builder = Catga::builder().separate_tenants().shared_by_tenants::<Shelf>();
+    builder.service(|n| Notes { origins: n.projection() })
 }
 
 /// Writes a checkpoint after each few entries, so that the history is read from its files.

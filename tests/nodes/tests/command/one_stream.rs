@@ -215,10 +215,6 @@ struct Sorted {
 struct Sort(u32);
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "list.wait")]
-struct Idle {}
-
-#[derive(Command, Serialize, Deserialize)]
 #[command(name = "list.find")]
 struct Find(u32, u32);
 
@@ -233,11 +229,6 @@ impl Sorter {
 
     async fn sort(&self, cmd: Sort, tx: &mut Tx) -> Answer<()> {
         tx.append(Sorted { list: cmd.0 });
-        Ok(())
-    }
-
-    async fn idle(&self, _cmd: Idle, saga: &Saga) -> Answer<()> {
-        saga.sleep(std::time::Duration::from_secs(1)).await;
         Ok(())
     }
 }
@@ -264,27 +255,6 @@ fn a_key_with_other_parts_than_the_events_have_is_refused() {
         let node = lists_and_sorter().host(host).start().await.expect("it starts");
         let fault = catga_tests::fault(node.send(Find(1, 2)).await);
         assert!(fault.message().contains("list/1/2; pass the key as (list)"), "{fault}");
-    });
-}
-
-#[test]
-fn a_key_never_gets_the_answer_of_another_tenant() {
-    catga_testkit::run(7, async |host| {
-        let cluster = catga_tests::TestCluster::on_raft(&host, 7, 3);
-        let nodes = cluster.start_all(|_| lists_and_sorter()).await;
-        // A saga waits for an engine whose history keeps tenants.
-        nodes[0].send(Idle {}).await.expect("it ends");
-        let refused = Err(Some(FaultCode::InvalidMessage));
-        let code = |failure: Failure<NoError>| failure.fault().map(Fault::code);
-        for (tenant, expected) in [("acme", Ok(())), ("beta", refused), ("acme", Ok(()))] {
-            for node in &nodes {
-                let command = node.send(Change { list: 1, ops: vec![Op::Load] });
-                let answer = command.principal("7").tenant(tenant).key("k").await;
-                assert_eq!(answer.map(drop).map_err(code), expected);
-                let answer = node.send(Idle {}).principal("7").tenant(tenant).key("k").await;
-                assert_eq!(answer.map_err(code), expected);
-            }
-        }
     });
 }
 

@@ -5,6 +5,7 @@ mod password_routes;
 mod passwords;
 mod recipe;
 mod releases;
+mod replies;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ macro_rules! release {
 
             /// Replies with a new id, and the length of the secret that the handler has got.
             #[derive(Command, Serialize, Deserialize)]
-            #[command(name = "user.register", reply = Registered)]
+            #[command(name = "user.register", reply = Registered, public_reply)]
             pub(super) struct Register {
                 pub(super) secret: $secret,
                 /// A list, whose order has a hash of its own.

@@ -1,12 +1,12 @@
-//! A stream belongs to the tenant that began it.
+//! Each way to use a stream checks its tenant. `tenants/streams.rs` has the reads and the streams without a tenant.
 
 use std::path::Path;
 use std::time::Duration;
 
 use catga::history::{At, StateError};
 use catga::prelude::*;
-use catga::{Builder, DataDir, FaultCode, Limits, NodeHandle, Unique};
-use catga_testkit::{Wait, run};
+use catga::{Builder, DataDir, FaultCode, NodeHandle, Unique};
+use catga_testkit::run;
 use catga_tests::{TestCluster, copy_dir};
 use futures_util::future::join_all;
 
@@ -116,7 +116,7 @@ impl Office {
 }
 
 fn office() -> Builder {
-    Catga::builder().index(NAMES).service(|n| Office(n.node_handle()))
+    Catga::builder().separate_tenants().index(NAMES).service(|n| Office(n.node_handle()))
 }
 
 /// A node in which `north` has begun the folder.
@@ -130,43 +130,32 @@ fn is_denied<T>(answer: Answer<T>) -> bool {
     answer.is_err_and(|it| it.into_fault().code() == FaultCode::Denied)
 }
 
-fn is_reported(node: &Node) -> bool {
-    node.health().findings.iter().any(|it| it.code == "stream-shared")
-}
-
 const WRITES: [Way; 4] = [Way::Emit, Way::Append, Way::Publish, Way::DirectAppend];
 
 #[tokio::test]
-async fn a_command_of_another_tenant_is_refused_or_else_reported() {
-    for way in WRITES.into_iter().chain([Way::Load, Way::Create]) {
-        for (builder, expected) in [
-            (office(), (false, true)),
-            (office().separate_tenants(), (true, false)),
-            (office().shared_by_tenants::<Folder>(), (false, false)),
-            (office().separate_tenants().shared_by_tenants::<Folder>(), (false, false)),
-        ] {
+async fn each_way_to_a_stream_is_only_for_its_tenant_unless_the_aggregate_is_shared() {
+    for way in WRITES.into_iter().chain([Way::Load, Way::Create, Way::BeginAgain]) {
+        for (builder, is_own) in [(office(), true), (office().shared_by_tenants::<Folder>(), false)]
+        {
             let node = begun(builder).await;
-            assert!(!is_denied(node.send(Use(way)).await), "{way:?}");
-            assert!(!is_denied(node.send(Use(way)).tenant("north").await) && !is_reported(&node));
-            let answer = node.send(Use(way)).tenant("south").await;
-            assert_eq!((is_denied(answer), is_reported(&node)), expected, "{way:?}");
+            assert!(!is_denied(node.send(Use(way)).tenant("north").await), "{way:?}");
+            assert_eq!(is_denied(node.send(Use(way)).tenant("south").await), is_own, "{way:?}");
+            assert_eq!(is_denied(node.send(Use(way)).await), is_own, "{way:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn all_tenants_use_unique_values_and_a_stream_that_none_began() {
-    let node = office().separate_tenants().start().await.expect("it starts");
-    node.publish(FILED).await.expect("begun");
-    for tenant in ["north", "south"] {
-        assert_eq!(node.send(Use(Way::Emit)).tenant(tenant).await, Ok(()));
-        assert_eq!(node.send(Use(Way::Claim)).tenant(tenant).await, Ok(()));
+async fn no_way_begins_a_stream_without_a_tenant() {
+    let node = office().start().await.expect("it starts");
+    for way in WRITES.into_iter().chain([Way::Create]) {
+        assert!(is_denied(node.send(Use(way)).await), "{way:?}");
     }
 }
 
 #[tokio::test]
 async fn a_query_reads_only_the_history_of_its_tenant() {
-    let node = begun(office().separate_tenants()).await;
+    let node = begun(office()).await;
     node.send(Use(Way::Claim)).tenant("north").await.expect("claimed");
     let count = async |source, tenant| node.ask(Count(source)).tenant(tenant).await;
     for source in [Source::State, Source::Stream] {
@@ -181,12 +170,12 @@ async fn a_query_reads_only_the_history_of_its_tenant() {
 #[test]
 fn the_steps_and_waits_of_a_saga_have_its_tenant() {
     run(1, async |host| {
-        let node = begun(office().separate_tenants().host(host)).await;
+        let node = begun(office().host(host)).await;
         for (tenant, expected) in [("north", false), ("south", true)] {
             assert_eq!(node.send(Review(Some(Way::Load))).tenant(tenant).await, Ok(expected));
             let wait = || node.send(Review(None)).tenant(tenant).key(tenant);
             wait().await.expect_err("it still waits");
-            node.publish(FILED).await.expect("recorded");
+            node.append([FILED]).tenant("north").await.expect("recorded");
             assert_eq!(wait().await, Ok(expected));
         }
     });
@@ -194,14 +183,13 @@ fn the_steps_and_waits_of_a_saga_have_its_tenant() {
 
 #[test]
 fn a_send_and_a_subscriber_have_the_tenant_of_their_cause() {
-    for is_send in [false, true] {
+    for (tenant, events) in [("north", 3), ("south", 1)] {
         run(1, async |host| {
             let node = begun(office().host(host)).await;
-            match is_send {
-                true => node.send(Use(Way::Send)).tenant("south").await.expect("sent"),
-                false => _ = node.append([Filed { folder: 2 }]).tenant("south").await.expect("new"),
-            }
-            Wait::secs(10).until("it is reported", || is_reported(&node)).await;
+            node.send(Use(Way::Send)).tenant(tenant).await.expect("sent");
+            node.append([Filed { folder: 2 }]).tenant(tenant).await.expect("new");
+            node.host().sleep(Duration::from_secs(10)).await;
+            assert_eq!(node.ask(Count(Source::State)).tenant("north").await, Ok(events));
         });
     }
 }
@@ -212,7 +200,7 @@ fn of_tenants_that_begin_a_stream_at_once_one_gets_it() {
         run(1, async |host| {
             let cluster = TestCluster::on_raft(&host, 1, 3);
             let builder = || if is_balanced { office().balanced() } else { office() };
-            let nodes = cluster.start_all(|_| builder().separate_tenants()).await;
+            let nodes = cluster.start_all(|_| builder()).await;
             let call = |i: usize| nodes[i % 3].send(Use(way)).tenant(["north", "south"][i % 2]);
             let answers = join_all((0..12).map(|i| call(i).into_future())).await;
             let owner = usize::from(answers[0].is_err());
@@ -225,35 +213,15 @@ fn of_tenants_that_begin_a_stream_at_once_one_gets_it() {
     }
 }
 
-/// `GOLDEN_STREAM_TENANTS=DIR` writes such a directory.
+/// In `tests/golden/stream-tenants`, a call without a tenant has begun the folder of `north` again.
 #[tokio::test]
 async fn a_stream_keeps_its_tenant_when_its_first_events_are_forgotten() {
-    let start = async |dir: &Path| {
-        let data = DataDir::new(dir).segment_bytes(4096);
-        // The first round of retention may have to wait for the subscriber.
-        let mut limits = Limits::default();
-        limits.forget_interval = Duration::from_secs(1);
-        let builder = office().separate_tenants().limits(limits);
-        builder.name("golden").data_dir(data).start().await.expect("it starts")
-    };
-    let [fresh, stored] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
-    let node = start(fresh.path()).await;
-    node.send(Use(Way::Create)).tenant("north").await.expect("begun");
-    node.send(Use(Way::BeginAgain)).await.expect("begun again without a tenant");
-    let is_forgotten = async || node.ask(Count(Source::Stream)).await == Ok(0);
-    Wait::secs(60).until_async("the first event is forgotten", is_forgotten).await;
+    let dir = tempfile::tempdir().expect("a directory");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/stream-tenants"), dir.path());
+    let data = DataDir::new(dir.path()).segment_bytes(4096);
+    let node = office().name("golden").data_dir(data).start().await.expect("it starts");
+    assert_eq!(node.send(Use(Way::Load)).tenant("north").await, Ok(()));
+    assert!(is_denied(node.send(Use(Way::Load)).tenant("south").await));
+    assert!(is_denied(node.send(Use(Way::Load)).await));
     node.shutdown().await;
-    if let Some(to) = std::env::var_os("GOLDEN_STREAM_TENANTS") {
-        copy_dir(fresh.path(), Path::new(&to));
-    }
-    copy_dir(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/stream-tenants"),
-        stored.path(),
-    );
-    for dir in [fresh, stored] {
-        let node = start(dir.path()).await;
-        assert_eq!(node.send(Use(Way::Load)).tenant("north").await, Ok(()));
-        assert!(is_denied(node.send(Use(Way::Load)).tenant("south").await));
-        node.shutdown().await;
-    }
 }

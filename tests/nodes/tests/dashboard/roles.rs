@@ -266,7 +266,7 @@ fn a_stranger_learns_neither_the_operator_nor_the_reason_of_a_pause() {
 #[test]
 fn no_response_to_a_viewer_contains_data() {
     run(1, async |host| {
-        let site = Site::three_quiet(&host, |_| notes(&host), routes).await;
+        let site = Site::three_quiet(&host, |_| notes(&host).separate_tenants(), routes).await;
         let (node, text) = (&site.nodes[0], || MARKER.to_owned());
         let finding = || Finding::new("notes-wrong", MARKER).with("note", MARKER);
         node.register_check(move || Some(vec![finding()]));

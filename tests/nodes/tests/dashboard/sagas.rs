@@ -94,7 +94,7 @@ impl Agency {
     }
 
     async fn enrol(&self, _cmd: Enrol, tx: &mut Tx) -> Answer<Personal<String>> {
-        Ok(tx.person(&1_u32).await?.encrypt(&"Ann".to_owned())?)
+        Ok(tx.numbered_person(&1_u32).await?.encrypt(&"Ann".to_owned())?)
     }
 }
 

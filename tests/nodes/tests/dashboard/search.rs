@@ -95,7 +95,7 @@ impl Shop {
                 .after(HOUR)
                 .named(&("remind", number));
         }
-        let name = tx.person(&7_u32).await?.encrypt(&"Zelda".to_owned())?;
+        let name = tx.numbered_person(&7_u32).await?.encrypt(&"Zelda".to_owned())?;
         tx.send(Greet { name });
         Ok(())
     }

@@ -9,6 +9,7 @@ use catga::history::{At, ImportProgress};
 use catga::host::Host;
 use catga::prelude::*;
 use catga::{Builder, DataDir, FaultCode, Past, Personal, RootKeys, Unique, UniqueValue};
+use catga_core::CurrentCall;
 use catga_testkit::{VirtualHost, Wait, run};
 use catga_tests::{TestCluster, copy_dir, fault, leader, ms};
 use parking_lot::Mutex;
@@ -128,7 +129,7 @@ fn bank(got: Got) -> Builder {
 }
 
 async fn start(host: &Arc<VirtualHost>) -> Node {
-    let builder = bank(Got::default()).separate_tenants().personal_data(RootKeys::random());
+    let builder = bank(Got::default()).personal_data(RootKeys::random());
     builder.host(host.clone()).start().await.expect("it starts")
 }
 
@@ -320,7 +321,6 @@ fn a_bad_line_is_named_and_ends_the_import() {
         (with(paid(1, 1), "schema", 3), "this schema"),
         (with(paid(1, 1), "tennant", "x"), "unknown field `tennant`"),
         (with(paid(1, 1), "stream", "account/2"), "account/1"),
-        (with(paid(1, 1), "tenant", "south"), "another tenant"),
         (with(paid(1, 1), "at", "03/07/2021 10:00 UTC"), "ambiguous"),
         (with(paid(1, 1), "at", 20_210_307), "ambiguous"),
         (with(paid(1, 1), "at", "2021-03-07 10:00"), "no zone"),
@@ -341,7 +341,7 @@ fn a_bad_line_is_named_and_ends_the_import() {
         (json!([paid(1, 1)]), "one whole JSON object"),
     ];
     run(1, async |host| {
-        let before = file([with(opened(1), "tenant", "north"), with(opened(2), "boundary", "end")]);
+        let before = file([opened(1), with(opened(2), "boundary", "end")]);
         for (line, why) in cases {
             let (node, text) = (start(&host).await, format!("{before}\n{line}\n{}", paid(1, 9)));
             assert_refused(import(&node, "old", &text).await, 4, why);
@@ -356,6 +356,24 @@ fn a_bad_line_is_named_and_ends_the_import() {
             1,
             "more than",
         );
+    });
+}
+
+#[test]
+fn a_line_gives_its_stream_a_tenant_and_a_tenant_exports_only_its_own() {
+    run(1, async |host| {
+        let builder = bank(Got::default()).separate_tenants().host(host);
+        let node = builder.start().await.expect("it starts");
+        let north = with(opened(1), "tenant", "north");
+        let south = with(opened(2), "tenant", "south");
+        let lines = file([north, south, with(paid(1, 1), "tenant", "south")]);
+        assert_refused(import(&node, "old", &lines).await, 3, "another tenant");
+        assert_eq!(import(&node, "unowned", &file([opened(3)])).await, Ok((1, 0)));
+
+        let mut context = catga::Context::default();
+        context.tenant = Some("north".into());
+        let text = CurrentCall::of(&context).scope(export(&node)).await;
+        assert!(text.lines().count() == 1 && text.contains("north"), "{text}");
     });
 }
 
@@ -402,7 +420,7 @@ fn an_export_imports_into_a_journal_with_other_keys() {
             with(opened(account), "data", json!({ "account": account, "owner": owner, "age": age }))
         };
         let past = with(with(paid(1, 0), "schema", 1), "data", json!({ "account": 1, "euros": 2 }));
-        let past = with(with(past, "tenant", "north"), "principal", "clerk");
+        let past = with(past, "principal", "clerk");
         let lines =
             [of(1, "Ann"), of(2, "Bob"), past, opened(3), with(paid(3, 1), "boundary", "end")];
         import(&source, "old", &file(lines)).await.expect("imported");
@@ -416,10 +434,7 @@ fn an_export_imports_into_a_journal_with_other_keys() {
         assert!(!encrypted.contains("Ann"));
         assert_refused(import(&target, "moved", &encrypted).await, 1, "--decrypt");
         let text = export(&source).await;
-        assert!(
-            ["Ann", "north", "clerk", r#""plain":7"#].iter().all(|it| text.contains(it)),
-            "{text}"
-        );
+        assert!(["Ann", "clerk", r#""plain":7"#].iter().all(|it| text.contains(it)), "{text}");
         assert!(!text.contains("Bob"));
         assert_eq!(import(&target, "moved", &text).await, Ok((4, 0)));
         assert_eq!(export(&target).await, text);

@@ -6,4 +6,5 @@ mod empty_start;
 mod personal_data;
 mod restored_on_servers;
 mod retention;
+mod tenants;
 mod upgrade;

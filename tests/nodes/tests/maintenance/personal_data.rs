@@ -75,7 +75,7 @@ struct Customers {
 #[service]
 impl Customers {
     async fn rename(&self, cmd: Rename, tx: &mut Tx) -> Answer<Customer, Rejected> {
-        let person = tx.person(&cmd.customer).await?;
+        let person = tx.numbered_person(&cmd.customer).await?;
         let name = person.encrypt(&cmd.name)?;
         if cmd.name == "taken" {
             return Err(Rejected::Taken(name).into());

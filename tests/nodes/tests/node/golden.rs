@@ -124,6 +124,8 @@ fn golden() -> Vec<PathBuf> {
         "stamps",
         "stream-tenants",
         "tables",
+        "tenant-names",
+        "tenants-before-owners",
         "unique-values",
         "view-frames",
     ];
@@ -164,7 +166,7 @@ async fn write(path: &Path, tape: Option<&Tape>) {
     let taken = &mut orders[7];
     *taken = cancel(&node, taken).await.expect("it stands");
     let first = &mut orders[0];
-    let sending = node.send(CancelOrder { id: first.id }).principal("ann").tenant("shop");
+    let sending = node.send(CancelOrder { id: first.id }).principal("ann");
     let trace = TraceContext::parse("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
     let sending = sending.correlation("c-1").trace(trace.expect("a trace"));
     *first = sending.await.expect("it stands");

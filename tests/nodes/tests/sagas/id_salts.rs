@@ -1,4 +1,5 @@
-//! The salt of `saga.id`. `tests/golden/saga-id-salt` is a journal with the salt 7, and with the open saga `k`.
+//! The secret and the salt of `saga.id`. `tests/golden/saga-id-salt` is a journal that has recorded the salt 7, and has
+//! the open saga `k`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -61,13 +62,13 @@ fn two_journals_share_no_id_of_called_scheduled_child_or_continued_sagas() {
 }
 
 #[tokio::test]
-async fn a_journal_in_memory_has_no_salt_since_it_is_new_at_each_start() {
+async fn a_journal_in_memory_uses_no_secret_since_it_is_new_at_each_start() {
     let node = office().start().await.expect("it starts");
     assert_eq!(id(&node, "k", 0).await, UNSALTED);
 }
 
 #[test]
-fn each_node_of_a_new_cluster_has_the_recorded_salt() {
+fn each_node_of_a_new_cluster_uses_the_secret() {
     for (number, is_raft) in [(0, true), (1, true), (2, true), (0, false), (1, false)] {
         run(1, async |host| {
             let cluster = match is_raft {
@@ -96,7 +97,7 @@ fn a_saga_that_begins_again_after_a_restore_has_its_former_id() {
 
 /// A first start that ends before it has raised the engine version leaves a journal with only a session.
 #[test]
-fn a_journal_with_only_a_session_still_gets_a_salt() {
+fn a_journal_with_only_a_session_still_gets_a_secret() {
     run(1, async |host| {
         let opened = DataDir::new("/data").open(host.clone(), NodeName::new("node1")).await;
         let journal = opened.expect("a new directory").journal;
@@ -130,28 +131,39 @@ fn the_setting_changes_the_ids_of_new_sagas_and_not_of_open_ones() {
     }
 }
 
-/// `GOLDEN_SALT=DIR` writes such a directory.
+#[test]
+fn an_open_saga_keeps_the_ids_from_the_secret() {
+    let function = function!(|saga, _, _| {
+        let fee = saga.id::<Uuid>("fee").to_string();
+        saga.send(tell(&fee)).await?;
+        saga.next::<Noted>("go").await?;
+        ok(&fee)
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function).await;
+        begin_waiting(app.node()).await;
+        app.configure = |node| node.saga_id_salt(7);
+        app.restart().await;
+        app.publish("go", "").await;
+        let fee = id(app.node(), "k", 1).await;
+        assert_eq!(app.partner.calls(), [fee]);
+    });
+}
+
 #[tokio::test]
-async fn stored_journals_keep_their_salt_or_have_none() {
-    let start = async |builder: Builder, dir: &Path| {
-        let data = DataDir::new(dir).segment_bytes(4096);
-        builder.name("golden").data_dir(data).start().await.expect("it starts")
-    };
-    if let Some(dir) = std::env::var_os("GOLDEN_SALT") {
-        let node = start(office().saga_id_salt(7), dir.as_ref()).await;
-        begin_waiting(&node).await;
-        node.shutdown().await;
-    }
-    for (name, salt, number, expected) in
-        [("engine-5/data", 0, 0, UNSALTED), ("saga-id-salt", 7, 1, SALTED)]
-    {
+async fn stored_sagas_keep_their_salt_and_new_ones_use_the_secret() {
+    for (name, salt, open_id) in [("engine-5/data", 0, None), ("saga-id-salt", 7, Some(SALTED))] {
         let dir = tempfile::tempdir().expect("a directory");
         copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden").join(name), dir.path());
-        let node = start(office(), dir.path()).await;
-        node.publish(noted("go", "")).await.expect("published");
-        assert_eq!(id(&node, "k", number).await, expected);
-        let fresh = office().saga_id_salt(salt).start().await.expect("it starts");
-        assert_eq!(id(&node, "new", 0).await, id(&fresh, "new", 0).await);
+        let data = DataDir::new(dir.path()).segment_bytes(4096);
+        let node = office().name("golden").data_dir(data).start().await.expect("it starts");
+        if let Some(open_id) = open_id {
+            node.publish(noted("go", "")).await.expect("published");
+            assert_eq!(id(&node, "k", 1).await, open_id);
+        }
+        // Whoever knows the salt could compute the id in this way.
+        let guesser = office().saga_id_salt(salt).start().await.expect("it starts");
+        assert_ne!(id(&node, "new", 0).await, id(&guesser, "new", 0).await);
         node.shutdown().await;
     }
 }

@@ -124,7 +124,7 @@ struct Registry;
 #[service]
 impl Registry {
     async fn enrol(&self, _cmd: Enrol, tx: &mut Tx) -> Answer<catga::Personal<String>> {
-        Ok(tx.person(&1_u32).await?.encrypt(&"Ann".to_owned())?)
+        Ok(tx.numbered_person(&1_u32).await?.encrypt(&"Ann".to_owned())?)
     }
 }
 

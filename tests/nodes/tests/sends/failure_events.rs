@@ -9,14 +9,15 @@ use catga_tests::invoices::*;
 use catga_tests::office::{HOUR, MINUTE, SECOND};
 
 async fn failures(node: &Node) -> Vec<RecordedEvent> {
-    node.events().of::<SendFailed>().page(100).await.expect("read").events
+    node.events().all_tenants().of::<SendFailed>().page(100).await.expect("read").events
 }
 
 #[test]
 fn each_way_in_which_a_send_fails_marks_its_invoice_once() {
     run(1, async |host| {
         let server = MailServer::down(&host);
-        let node = server.builder().service(|_| Marks).start().await.expect("it starts");
+        let builder = server.builder().separate_tenants().service(|_| Marks);
+        let node = builder.start().await.expect("it starts");
         server.send(&node, 1, |send| send.retry(THREE_TIMES)).await;
         server.send(&node, 2, |send| send.retry(THREE_TIMES).expires_after(3 * SECOND)).await;
         server.send(&node, REJECTED, |send| send).await;
@@ -28,7 +29,10 @@ fn each_way_in_which_a_send_fails_marks_its_invoice_once() {
         host.sleep(MINUTE).await;
 
         // The operator's retry fails three more times, and marks nothing.
-        node.letters().retry("send:mail/1").await.expect("retried");
+        let events = failures(&node).await;
+        let mut failed = events.iter().map(|it| it.decode::<SendFailed>().expect("a failure"));
+        let dead = failed.find(|it| it.name == "mail/1").expect("it has the program's name");
+        node.letters().retry(&dead.letter_id()).await.expect("retried");
         host.sleep(MINUTE).await;
         assert_eq!(server.attempts(1).len(), 6);
         let expected = [
@@ -38,7 +42,7 @@ fn each_way_in_which_a_send_fails_marks_its_invoice_once() {
             "4: invoice.book rejected after 1",
         ];
         assert_eq!(marks(&node).await, expected);
-        assert_eq!(node.sends().state::<Dun>(&("dun", 5)).await, Ok(Some(SendState::SagaBegun)));
+        assert_eq!(state_of::<Dun>(&node, ("dun", 5)).await, Some(SendState::SagaBegun));
 
         for event in failures(&node).await {
             assert_eq!(event.meta.tenant.as_deref(), Some("acme"));

@@ -9,12 +9,12 @@ const TELLS: Function = function!(|saga, _, number| {
     Ok(saga.id::<Uuid>("charge").to_string())
 });
 
-async fn send(app: &TestApp, number: u64, (principal, tenant): (&str, &str)) {
+async fn send(app: &TestApp, number: u64, principal: &str) {
     app.partner.set_transaction(move |tx| {
         tx.send(Flow { number }).key("k");
         ok("")
     });
-    app.node().send(Transact {}).principal(principal).tenant(tenant).await.expect("sent");
+    app.node().send(Transact {}).principal(principal).await.expect("sent");
     app.pass(SECOND).await;
 }
 
@@ -29,7 +29,7 @@ async fn errors(app: &TestApp) -> String {
 fn the_program_finds_and_cancels_the_saga_and_a_caller_has_keys_of_its_own() {
     run(1, async |host| {
         let app = TestApp::start(&host, TELLS).await;
-        send(&app, 0, ("ann", "acme")).await;
+        send(&app, 0, "ann").await;
         app.saga().cancel("by support").await.expect("it is found");
         assert_eq!(code(&app.answer().await), Some(FaultCode::SagaCancelled));
         let own = app.node().send(Flow { number: 1 }).key("k").principal("ann");
@@ -74,7 +74,7 @@ fn a_sent_saga_has_the_ids_of_a_called_one() {
         app.node().backup("/backups").await.expect("a backup");
         let called = app.answer().await.expect("an id");
         app.restore().await;
-        send(&app, 0, ("ann", "acme")).await;
+        send(&app, 0, "ann").await;
         assert_eq!(app.partner.calls(), ["0", "0"]);
         assert_eq!(app.answer().await, Ok(called));
         assert_eq!(app.partner.calls(), ["0", "0"]);
@@ -82,23 +82,19 @@ fn a_sent_saga_has_the_ids_of_a_called_one() {
 }
 
 #[test]
-fn another_payload_or_tenant_makes_a_dead_letter_that_never_begins_a_saga() {
+fn another_payload_makes_a_dead_letter_that_never_begins_a_saga() {
     run(1, async |host| {
         let app = TestApp::start(&host, TELLS).await;
-        send(&app, 0, ("ann", "acme")).await;
-        send(&app, 0, ("bob", "acme")).await;
+        send(&app, 0, "ann").await;
+        send(&app, 0, "bob").await;
         assert_eq!(errors(&app).await, "");
-        send(&app, 1, ("ann", "acme")).await;
-        send(&app, 0, ("ann", "other")).await;
+        send(&app, 1, "ann").await;
         for send in app.node().sends().dead_letters("", 10).await.expect("listed").items {
             app.node().sends().retry(&send.name).await.expect("retried");
         }
         app.pass(SECOND).await;
         let errors = errors(&app).await;
-        assert!(
-            errors.contains("another payload") && errors.contains("another tenant"),
-            "{errors}"
-        );
+        assert!(errors.contains("another payload"), "{errors}");
         assert_eq!(app.partner.calls(), ["0"]);
     });
 }

@@ -75,17 +75,19 @@ fn a_later_send_of_the_name_has_the_status_and_its_own_time() {
 fn another_tenant_and_another_command_find_nothing() {
     run(1, async |host| {
         let server = MailServer::up(&host);
-        let node = server.builder().start().await.expect("it starts");
+        let node = server.builder().separate_tenants().start().await.expect("it starts");
         let state_for = async |tenant: &str| {
             let mut context = Context::default();
             context.tenant = Some(tenant.into());
-            CurrentCall::of(&context).scope(state(&node, 1)).await
+            let read = node.sends().state::<Mail>(&("mail", 1));
+            CurrentCall::of(&context).scope(read).await.expect("read")
         };
         server.send(&node, 1, |send| send.after(SECOND).keep_status(HOUR)).await;
         for _waiting_and_ended in 0..2 {
             assert!(state_for("acme").await.is_some());
             assert_eq!(state_for("other").await, None);
-            assert_eq!(node.sends().state::<Book>(&("mail", 1)).await, Ok(None));
+            assert_eq!(node.sends().state::<Mail>(&("mail", 1)).await, Ok(None));
+            assert_eq!(state_of::<Book>(&node, ("mail", 1)).await, None);
             host.sleep(MINUTE).await;
         }
     });

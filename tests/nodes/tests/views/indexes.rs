@@ -106,7 +106,7 @@ async fn save_indexes(host: &VirtualHost, node: &Node) {
 /// Waits until the events that have placed the `ended` orders are forgotten.
 async fn wait_until_forgotten(node: &Node, ended: &[u32]) {
     let are_forgotten = async || {
-        let page = node.events().of::<Placed>().page(100).await.expect("a page");
+        let page = node.events().all_tenants().of::<Placed>().page(100).await.expect("a page");
         let mut placed = page.events.iter().map(|event| event.decode::<Placed>().expect("valid"));
         !placed.any(|placed| ended.contains(&placed.id))
     };

@@ -1,6 +1,7 @@
 //! Views of forgotten events reach backups, restored nodes and new members.
 
 mod backups;
+mod by_hand;
 mod members;
 mod pace;
 mod tables;

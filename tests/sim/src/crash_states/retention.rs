@@ -114,7 +114,8 @@ impl RetentionRecording {
         else {
             return Err(Invariant::Views.broken(format!("{promised} changes give {sums:?}")));
         };
-        let events = node.events().of::<Changed>().page(1000).await.map_err(failed)?.events;
+        let reader = node.events().all_tenants().of::<Changed>();
+        let events = reader.page(1000).await.map_err(failed)?.events;
         // An account keeps its last event, and an open one keeps all.
         let changes = self.acknowledged.iter().take(count).map(|(_, it)| it.change);
         let closed = changes.clone().filter(|change| *change == Change::Close).count();
@@ -136,7 +137,7 @@ impl RetentionRecording {
     fn accounts_after(&self, count: usize) -> OpenAccounts {
         let mut accounts = OpenAccounts::default();
         for (_, command) in self.acknowledged.iter().take(count) {
-            accounts.change(command.account, command.token, command.change);
+            accounts.change(command.account, command.change);
         }
         accounts
     }

@@ -17,7 +17,8 @@ use crate::workload::releases::TABLE;
 /// Describes a saga or a send that has not ended.
 pub(crate) async fn open_work(node: Node) -> Result<Option<String>, Fault> {
     if let Some(open) = node.sagas().list(None, "", 1).await?.items.pop() {
-        let status = node.sagas().get(&open.command, &open.key, None).status().await?;
+        let saga = node.sagas().get(&open.command, &open.key, open.principal.as_deref());
+        let status = saga.status().await?;
         let steps: Vec<_> = status.steps.iter().map(|step| (&step.name, step.state)).collect();
         return Ok(Some(format!("{open:?} is open: {steps:?}")));
     }
@@ -68,8 +69,6 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
         "view-refolding" => {
             excuses.has_disk_refused && finding.message.ends_with("MiB of free disk space")
         }
-        // Half of the accounts are begun without a tenant.
-        "stream-shared" => has(Feature::Indexes) && finding.message.contains("without a tenant"),
         "subscriber-missed-events" => excuses.may_miss_events(),
         "view-unproven" => {
             excuses.has_retried_rows

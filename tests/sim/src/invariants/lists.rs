@@ -15,7 +15,7 @@ use crate::Violation;
 use crate::workload::accounts::{Change, digits_of};
 use crate::workload::history::{Happened, History};
 use crate::workload::lists::{ListAnswer, Listed, Listing, Selection, ShownAccount};
-use crate::workload::tenants::tenant_of;
+use crate::workload::tenants::{TENANTS, tenant_of};
 
 /// The accounts that are open at one moment.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +29,6 @@ pub(crate) struct OpenAccounts {
 struct OpenAccount {
     shown: ShownAccount,
     beginning: u64,
-    has_tenant: bool,
 }
 
 /// The place of an entry in its index.
@@ -51,7 +50,7 @@ impl OpenAccounts {
                 reached = entry.offset;
             }
             match &entry.what {
-                Happened::Changed(it) => accounts.change(it.account, it.token, it.change),
+                Happened::Changed(it) => accounts.change(it.account, it.change),
                 Happened::Earned(earned) => accounts.add_cents(earned.account, 1),
                 _ => {}
             }
@@ -60,12 +59,11 @@ impl OpenAccounts {
         moments
     }
 
-    pub(crate) fn change(&mut self, number: u64, token: u64, change: Change) {
+    pub(crate) fn change(&mut self, number: u64, change: Change) {
         self.changes += 1;
         let account = self.by_number.entry(number).or_insert(OpenAccount {
             shown: ShownAccount { number, cents: 0 },
             beginning: self.changes,
-            has_tenant: tenant_of(number, token).is_some(),
         });
         match change {
             Change::Move(cents) => self.add_cents(number, cents),
@@ -83,7 +81,7 @@ impl OpenAccounts {
     fn entries(&self, listing: Listing) -> Vec<(Place, ShownAccount)> {
         let mut entries = Vec::new();
         for account in self.by_number.values() {
-            if listing.is_of_tenant && !account.has_tenant {
+            if listing.is_of_tenant && tenant_of(account.shown.number) != TENANTS[0] {
                 continue;
             }
             for value in selected_values(listing.selection, account.shown.cents) {

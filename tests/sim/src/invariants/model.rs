@@ -178,6 +178,7 @@ fn token_of(what: &Happened) -> Option<u64> {
         | Happened::Handled(_)
         | Happened::Progressed(_)
         | Happened::Reacted(_)
+        | Happened::Used(_)
         | Happened::Read(_) => None,
     }
 }

@@ -16,6 +16,7 @@ use crate::Violation;
 use crate::workload::accounts::{Change, name_of};
 use crate::workload::coverage::Case;
 use crate::workload::history::{Entry, Happened, History};
+use crate::workload::tenants::{as_tenant, tenant_of};
 use crate::workload::world::{SECRET, World};
 
 /// The events that may be forgotten.
@@ -55,7 +56,7 @@ pub(crate) async fn check_history_of(
     node: Node,
     world: Arc<World>,
 ) -> Result<Result<usize, Violation>, Fault> {
-    let (mut reader, mut shown) = (node.events(), Vec::new());
+    let (mut reader, mut shown) = (node.events().all_tenants(), Vec::new());
     let upto = node.position().offset;
     loop {
         let page = reader.page(1000).await?;
@@ -92,7 +93,7 @@ pub(crate) async fn check_history_of(
     Ok(shown.next().map_or(Ok(forgotten), |event| Err(surplus(event))))
 }
 
-/// Checks that `node` decrypts the names of all people except the `erased` ones.
+/// Checks that `node` decrypts the names of all people except the `erased` ones. The other tenant has the same ids.
 pub(crate) async fn check_people(
     node: Node,
     world: Arc<World>,
@@ -100,7 +101,7 @@ pub(crate) async fn check_people(
 ) -> Result<Result<(), Violation>, Fault> {
     let owners: Vec<_> = world.history.lock().changes().filter_map(|it| it.owner.clone()).collect();
     for (person, name) in owners {
-        let shown = node.people().decrypt(&name).await?;
+        let shown = as_tenant(tenant_of(person), node.people().decrypt(&name)).await?;
         let expected = (!erased.contains(&person)).then(|| name_of(person));
         if shown != expected {
             let what = format!("{} shows {shown:?} in place of {expected:?}", node.name());

@@ -7,6 +7,7 @@ use catga::prelude::*;
 use catga::{FaultCode, Personal};
 
 use super::coverage::Case;
+use super::tenants::{id_of_person, tenant_of};
 use super::world::{SECRET, World};
 
 /// The account that is never closed.
@@ -148,9 +149,12 @@ pub(super) struct Accounts(pub(super) Arc<World>);
 impl Accounts {
     async fn change(&self, cmd: ChangeAccount, tx: &mut Tx) -> Answer<i64, Refused> {
         let ChangeAccount { account, token, change, person } = cmd;
+        if tx.context().tenant.is_none() {
+            tx.for_tenant(tenant_of(account))?;
+        }
         let owner = match person {
-            Some(id) => match tx.person(&id).await {
-                Ok(person) => Some((id, person.encrypt(&name_of(id))?)),
+            Some(number) => match tx.person(&id_of_person(number)).await {
+                Ok(person) => Some((number, person.encrypt(&name_of(number))?)),
                 Err(fault) if fault.code() == FaultCode::PersonErased => None,
                 Err(fault) => return Err(fault.into()),
             },

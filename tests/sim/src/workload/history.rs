@@ -13,6 +13,7 @@ use super::exports::reactions::Reacted;
 use super::exports::{Order, Progress, Progressed};
 use super::fulfilment::messages::Recorded;
 use super::leases::Printed;
+use super::lockers::Used;
 use super::meters::Reading;
 use super::names::Toggled;
 use super::parcels::{Arrived, Departed, Handled, Move};
@@ -39,6 +40,7 @@ pub(crate) enum Happened {
     Handled(Handled),
     Progressed(Progressed),
     Reacted(Reacted),
+    Used(Used),
 }
 
 /// An event by which Catga reports a last failure.
@@ -148,6 +150,14 @@ impl History {
         })
     }
 
+    /// The events of the lockers.
+    pub(crate) fn uses(&self) -> impl Iterator<Item = &Used> {
+        self.events().filter_map(|what| match what {
+            Happened::Used(used) => Some(used),
+            _ => None,
+        })
+    }
+
     /// The events of the fulfilment.
     pub(crate) fn facts(&self) -> Vec<Recorded> {
         let facts = self.events().filter_map(|what| match what {
@@ -177,6 +187,7 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Handled::NAME, _) => Happened::Handled(payload(event)),
         (Progressed::NAME, _) => Happened::Progressed(payload(event)),
         (Reacted::NAME, _) => Happened::Reacted(payload(event)),
+        (Used::NAME, _) => Happened::Used(payload(event)),
         (first::Paid::NAME, first::Paid::VERSION) => {
             let first::Paid { wallet, token, amount } = payload(event);
             Happened::Paid { wallet, token, cents: amount * 100, is_upcast: true }

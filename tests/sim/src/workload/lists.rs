@@ -9,6 +9,7 @@ use catga::{Offset, Page, Paged, States};
 use fastrand::Rng;
 
 use super::accounts::Account;
+use super::tenants::TENANTS;
 
 /// The name of the indexes of accounts in findings.
 pub(crate) const INDEXES: &str = "account.indexes";
@@ -27,7 +28,7 @@ pub(crate) enum Selection {
 pub(crate) struct Listing {
     pub(crate) selection: Selection,
     pub(crate) is_reversed: bool,
-    /// Whether the client is the tenant that has begun some of the accounts.
+    /// Whether the client is the first tenant. Otherwise it lists the accounts of both.
     pub(crate) is_of_tenant: bool,
     pub(crate) limit: u32,
     /// The entries that the first page leaves out.
@@ -93,7 +94,7 @@ impl Listing {
     pub(crate) async fn ask(self, node: Node, after: Option<String>) -> Result<ListAnswer, Fault> {
         let before = node.position().offset;
         let mut call = node.ask(ListAccounts { listing: self, after });
-        call.context_mut().tenant = self.is_of_tenant.then(|| "owner".into());
+        call.context_mut().tenant = self.is_of_tenant.then(|| TENANTS[0].into());
         let listed = call.await.map_err(Failure::into_fault)?;
         Ok(ListAnswer { listed, applied: before..=node.position().offset })
     }
@@ -114,8 +115,10 @@ pub(super) struct Lists {
 impl Lists {
     async fn list(&self, query: ListAccounts) -> Answer<Listed> {
         let ListAccounts { listing, after } = query;
-        let by_cents = self.accounts.by(Account::ODD_CENTS);
-        let by_digit = self.accounts.by(Account::DIGITS);
+        let of_both = self.accounts.all_tenants();
+        let accounts = if listing.is_of_tenant { &self.accounts } else { &of_both };
+        let by_cents = accounts.by(Account::ODD_CENTS);
+        let by_digit = accounts.by(Account::DIGITS);
         let mut list = match listing.selection {
             Selection::OddCents => by_cents.range(i64::MIN..),
             Selection::OddCentsFrom(least) => by_cents.range(least..),
@@ -130,7 +133,7 @@ impl Lists {
         }
 
         // This read comes first, since the others wait until the indexes are current.
-        let account = self.accounts.all_tenants().get(&listing.account).await?.map(shown);
+        let account = of_both.get(&listing.account).await?.map(shown);
         let page = list.page(&Page { after, limit: listing.limit as usize }).await?.map(shown);
         Ok(Listed { page, count: list.count().await?, account })
     }

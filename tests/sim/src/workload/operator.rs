@@ -52,7 +52,8 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             let is_stuck = finding.code == "sagas-stuck";
             let state = if is_stuck { SagaState::Stuck } else { SagaState::Paused };
             for paused in node.sagas().list(Some(state), "", 100).await?.items {
-                let saga = node.sagas().get(&paused.command, &paused.key, None);
+                let owner = paused.principal.as_deref();
+                let saga = node.sagas().get(&paused.command, &paused.key, owner);
                 let reason = paused.reason.unwrap_or_default();
                 // The only step that a release renames.
                 if reason.contains("`quote`") && reason.contains("`price`") {

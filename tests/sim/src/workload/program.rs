@@ -13,9 +13,11 @@ use super::features::Feature;
 use super::fulfilment::service::Fulfilment;
 use super::leases::{Printer, add_singletons};
 use super::lists::Lists;
+use super::lockers::Lockers;
 use super::names::{HASHES, NAMES, Names, Register};
 use super::parcels::Parcels;
 use super::releases::{Release, first, second};
+use super::tenants;
 use super::world::World;
 
 /// The name of the queue and of the topic from which the inboxes take commands.
@@ -35,7 +37,8 @@ pub(crate) fn add_to(
 ) -> Builder {
     let has_tables = world.has(Feature::Tables);
     let accounts = Accounts(Arc::clone(world));
-    let mut builder = builder.separate_tenants().tables(database.clone()).service(|_| accounts);
+    let mut builder = tenants::declare(builder).tables(database.clone()).service(|_| accounts);
+    builder = builder.service(|_| Lockers);
     builder = Fulfilment::add_to(builder, world, release);
     builder = match release {
         Release::First => builder.service(move |wiring| first::Wallets {

@@ -13,11 +13,10 @@ use fastrand::Rng;
 use super::accounts::{Account, Changed, SAVINGS};
 use super::history::{Entry, Happened};
 use super::releases::first;
-use super::tenants::check_stranger;
 use super::world::World;
 use crate::Violation;
 use crate::cluster::Endpoints;
-use crate::invariants::{Pages, check_former_state, check_pages, former_states};
+use crate::invariants::{Pages, check_former_state, check_pages, check_stranger, former_states};
 
 /// A reader gives up after this many pages.
 const PAGES_MAX: usize = 8;
@@ -38,7 +37,7 @@ pub(crate) enum Selection {
 
 impl Selection {
     fn of(self, node: &Node) -> Events {
-        let all = node.events();
+        let all = node.events().all_tenants();
         match self {
             Self::All => all,
             Self::Stream(account) => all.stream::<Account>(&account),
@@ -171,7 +170,7 @@ impl Read {
                 true => At::Version(chosen.version),
                 false => At::Position(Position { offset: chosen.offset, ..position }),
             };
-            match node.state::<Account>(&self.account).at(at).await {
+            match node.state::<Account>(&self.account).all_tenants().at(at).await {
                 Err(StateError::Fault(_)) => None,
                 shown => Some(shown.map(|past| past.map(|account| account.cents))),
             }

@@ -14,7 +14,7 @@ use super::names::{CLAIMED_NAME, Toggle};
 use super::program::{QUEUE, TOPIC};
 use super::reads::Read;
 use super::releases::{Release, first, second};
-use super::tenants::tenant_of;
+use super::tenants::{as_tenant, id_of_person, person_number, tenant_of};
 use super::world::World;
 use crate::cluster::Endpoints;
 
@@ -77,7 +77,7 @@ impl Request {
                 Self::Post { change, is_queued: rng.bool() }
             }
             5 if features.has(Feature::Erasure) && token == first => {
-                Self::Erase { person: generation + rng.u64(..3) }
+                Self::Erase { person: person_number(generation + rng.u64(..3), account) }
             }
             _ => {
                 let change = match rng.u8(0..12) {
@@ -85,7 +85,8 @@ impl Request {
                     2 if features.has(Feature::Ending) => Change::Carry,
                     _ => Change::Move(rng.i64(-70..100)),
                 };
-                let person = features.has(Feature::Erasure).then(|| generation + rng.u64(..4));
+                let id = features.has(Feature::Erasure).then(|| generation + rng.u64(..4));
+                let person = id.map(|id| person_number(id, account));
                 Self::Change(ChangeAccount { account, token, change, person })
             }
         };
@@ -134,7 +135,8 @@ impl Request {
         match self {
             Self::Change(change) | Self::Post { change, .. } => {
                 let correlation = change.account.to_string();
-                let tenant = tenant_of(change.account, change.token);
+                // The handler finds the tenant of the other half, as it does for the messages of the broker.
+                let tenant = change.token.is_multiple_of(2).then(|| tenant_of(change.account));
                 let mut call = node.send(change).key(key).correlation(correlation);
                 call.context_mut().tenant = tenant.map(Into::into);
                 response(call.deadline(DEADLINE).await.map(Some))
@@ -165,12 +167,16 @@ impl Request {
                 }
             }
             Self::Read(_) => unreachable!("a reader makes its own attempts"),
-            Self::Erase { person } => match node.people().erase(&person, "on request").await {
-                Ok(()) => Some(Response::Done(None)),
-                Err(fault) => {
-                    (fault.code() == FaultCode::InvalidMessage).then_some(Response::Nobody)
+            Self::Erase { person } => {
+                let erase =
+                    async { node.people().erase(&id_of_person(person), "on request").await };
+                match as_tenant(tenant_of(person), erase).await {
+                    Ok(()) => Some(Response::Done(None)),
+                    Err(fault) => {
+                        (fault.code() == FaultCode::InvalidMessage).then_some(Response::Nobody)
+                    }
                 }
-            },
+            }
         }
     }
 }

@@ -1,41 +1,53 @@
-//! Half of the changes of accounts have a tenant. An account that one of them began stays closed to other tenants, also
-//! after its first event is forgotten.
+//! The two tenants. They share the numbers of accounts between them, and have the same ids of people.
+//!
+//! The [lockers](super::lockers) give them equal numbers, keys and names of jobs.
 
-use catga::FaultCode;
-use catga::history::{At, StateError};
-use catga::prelude::*;
-use catga_core::{Context, CurrentCall};
+use catga::{Builder, Context};
+use catga_core::{CurrentCall, CurrentCallScope};
 
-use super::accounts::{Account, SAVINGS};
-use super::world::World;
-use crate::cluster::Endpoints;
-use crate::{Invariant, Violation};
+use super::exports::ExportLog;
+use super::exports::reactions::Amendment;
+use super::fulfilment::messages::Ledger;
+use super::leases::Tray;
+use super::meters::Meter;
+use super::names::Claim;
+use super::parcels::Parcel;
+use super::releases::first::Wallet;
 
-/// The tenant of a change. The savings get changes from a broker too, which names none.
-pub(crate) fn tenant_of(account: u64, token: u64) -> Option<&'static str> {
-    (account != SAVINGS && token.is_multiple_of(2)).then_some("owner")
+pub(crate) const TENANTS: [&str; 2] = ["acme", "globex"];
+
+/// Separates the accounts, their tallies and the lockers. The clients of all other streams have no tenant.
+pub(super) fn declare(builder: Builder) -> Builder {
+    builder
+        .separate_tenants()
+        .shared_by_tenants::<Amendment>()
+        .shared_by_tenants::<Claim>()
+        .shared_by_tenants::<ExportLog>()
+        .shared_by_tenants::<Ledger>()
+        .shared_by_tenants::<Meter>()
+        .shared_by_tenants::<Parcel>()
+        .shared_by_tenants::<Tray>()
+        .shared_by_tenants::<Wallet>()
 }
 
-/// Reads `account` at any node, as another tenant.
-pub(crate) async fn check_stranger(
-    account: u64,
-    nodes: Endpoints<'_>,
-    world: &World,
-) -> Result<(), Violation> {
-    let first = world.history.lock().changes().find(|it| it.account == account).map(|it| it.token);
-    let Some(token) = first else { return Ok(()) };
-    let ask = move |node: Node, _| async move {
-        let mut context = Context::default();
-        context.tenant = Some("stranger".into());
-        let state = CurrentCall::of(&context).enter(|| node.state::<Account>(&account));
-        match state.at(At::Latest).await {
-            Err(StateError::Fault(fault)) => (fault.code() == FaultCode::Denied).then_some(true),
-            Err(StateError::NoStream { .. }) => None,
-            _ => Some(false),
-        }
-    };
-    let (is_denied, owner) = (nodes.retry(ask).await, tenant_of(account, token));
-    let what =
-        || format!("account {account} has the tenant {owner:?}; denied to another: {is_denied}");
-    if is_denied == owner.is_some() { Ok(()) } else { Err(Invariant::Retention.broken(what())) }
+/// The tenant of the account or the person with this number.
+pub(crate) fn tenant_of(number: u64) -> &'static str {
+    TENANTS[(number % 2) as usize]
+}
+
+/// The number by which the model knows the person `id` of the tenant of `account`.
+pub(super) fn person_number(id: u64, account: u64) -> u64 {
+    2 * id + account % 2
+}
+
+/// The id by which its tenant knows a person. The other tenant has a person with the same id.
+pub(super) fn id_of_person(number: u64) -> (&'static str, u64) {
+    ("customer", number / 2)
+}
+
+/// Runs `work` as a call of `tenant`.
+pub(crate) fn as_tenant<F: Future>(tenant: &str, work: F) -> CurrentCallScope<F> {
+    let mut context = Context::default();
+    context.tenant = Some(tenant.into());
+    CurrentCall::of(&context).scope(work)
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use catga_core::{Position, RecordedEvent, StreamName};
 use catga_journal::Which;
 
-use super::{EventReaders, KINDS_MAX, read_events, too_many_kinds};
+use super::tenants::{self, TenantSurvey};
+use super::{EventReaders, KINDS_MAX, is_reserved, read_all_events, too_many_kinds};
 use crate::Error;
 
 /// A recorded event that the program cannot read.
@@ -36,6 +37,8 @@ pub struct EventCheck {
     /// The categories of streams for which the program named no aggregate. Only projections and subscribers
     /// were checked there.
     pub without_aggregate: BTreeSet<String>,
+    /// `None` if the history has no tenants, and the readers [declare](EventReaders::separate_tenants) none.
+    pub tenants: Option<TenantSurvey>,
 }
 
 /// The number of events of one name and version.
@@ -63,7 +66,7 @@ impl EventCheck {
 /// the latest.
 ///
 /// Events are decoded and upcast, and their order in their streams is checked. Fold methods are not called. Memory use
-/// does not depend on the length of the history.
+/// does not depend on the length of the history. A history with tenants is read a second time, for a [`TenantSurvey`].
 ///
 /// ```no_run
 /// # fn readers() -> catga::tools::EventReaders { catga::tools::EventReaders::new() }
@@ -94,7 +97,12 @@ pub fn check_events(
     }
     let mut check = EventCheck::default();
     let (mut reported, mut has_room) = (Ok(()), true);
-    read_events(dir.as_ref(), which, &mut |event| {
+    let mut has_tenants = readers.tenants().are_separate;
+    read_all_events(dir.as_ref(), which, &mut |event| {
+        has_tenants |= event.meta.tenant.is_some() || &*event.name == tenants::ASSIGNED;
+        if is_reserved(&event) {
+            return true;
+        }
         if let Some(unreadable) = check.add(readers, event) {
             reported = report(&unreadable);
         }
@@ -102,7 +110,13 @@ pub fn check_events(
         has_room && reported.is_ok()
     })?;
     reported?;
-    if has_room { Ok(check) } else { Err(too_many_kinds().into()) }
+    if !has_room {
+        return Err(too_many_kinds().into());
+    }
+    if has_tenants {
+        check.tenants = Some(tenants::survey(dir.as_ref(), which, readers)?);
+    }
+    Ok(check)
 }
 
 impl EventCheck {

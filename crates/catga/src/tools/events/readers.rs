@@ -1,13 +1,13 @@
 use std::any::TypeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, Durable, Event, EventVisitor, FoldError, Handle, Plain, Projection,
-    RecordedEvent, Registrar, Request, Service, StreamEvent, StreamName, StreamPlace, Subscriber,
-    TableProjection, panic_message,
+    Aggregate, Boundary, Decryption, Durable, Event, EventVisitor, FoldError, Handle, Plain,
+    Projection, RecordedEvent, Registrar, Request, Service, Stream, StreamEvent, StreamName,
+    StreamPlace, Subscriber, TableProjection, panic_message,
 };
 
 use super::view_type::ViewType;
@@ -51,6 +51,16 @@ pub struct EventReaders {
     /// The aggregates, projections and tables that declare no events.
     silent: Vec<String>,
     views: Vec<ViewType>,
+    tenants: DeclaredTenants,
+}
+
+/// What the program declares about its tenants.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DeclaredTenants {
+    pub(super) are_separate: bool,
+    /// The categories that all tenants may use, escaped.
+    pub(super) shared: BTreeSet<String>,
+    pub(super) has_global_people: bool,
 }
 
 /// A type-erased event type.
@@ -61,6 +71,16 @@ struct EventType {
     is: fn(&RecordedEvent) -> bool,
     has_name: fn(&RecordedEvent) -> bool,
     read: fn(&RecordedEvent) -> Result<(), FoldError>,
+    people: fn(&RecordedEvent) -> BTreeSet<Arc<str>>,
+}
+
+/// Serializes the event, since only that shows whose personal data it has.
+fn people<E: Event>(event: &RecordedEvent) -> BTreeSet<Arc<str>> {
+    let mut decryption = Decryption::default();
+    if let Ok(event) = event.decode::<E>() {
+        _ = decryption.serialize(|| rmp_serde::to_vec_named(&event));
+    }
+    decryption.missing()
 }
 
 impl fmt::Debug for EventType {
@@ -119,6 +139,41 @@ impl EventReaders {
     pub fn service<S: Service>(mut self) -> Self {
         S::register(&mut Subscribers { readers: &mut self });
         self
+    }
+
+    /// Says that the program has [tenants](crate::Builder::separate_tenants), so that the check reports the streams
+    /// without an owner also if no event has a tenant yet.
+    #[must_use]
+    pub fn separate_tenants(mut self) -> Self {
+        self.tenants.are_separate = true;
+        self
+    }
+
+    /// Leaves out of the [survey of tenants](super::TenantSurvey) an aggregate that the builder
+    /// [shares](crate::Builder::shared_by_tenants).
+    #[must_use]
+    pub fn shared_by_tenants<S: Stream>(mut self) -> Self {
+        self.tenants.shared.insert(StreamName::of::<S>("").category().to_owned());
+        self
+    }
+
+    /// Leaves people out of that survey, since their [ids are global](crate::Builder::person_ids_are_global).
+    #[must_use]
+    pub fn person_ids_are_global(mut self) -> Self {
+        self.tenants.has_global_people = true;
+        self
+    }
+
+    pub(super) fn tenants(&self) -> &DeclaredTenants {
+        &self.tenants
+    }
+
+    /// The stored ids of the people whose data is in `event`; none if it is unreadable.
+    pub(super) fn people_in(&self, event: &RecordedEvent) -> BTreeSet<Arc<str>> {
+        let indexes = self.by_name.get(&*event.name).into_iter().flatten();
+        let types = indexes.map(|index| &self.types[*index]).filter(|ty| (ty.is)(event));
+        let people_of = |ty: &EventType| catch_unwind(AssertUnwindSafe(|| (ty.people)(event)));
+        types.flat_map(|ty| people_of(ty).unwrap_or_default()).collect()
     }
 
     /// The aggregates, projections and tables that declare no events.
@@ -195,7 +250,7 @@ impl EventReaders {
         }
         let read = |event: &RecordedEvent| event.decode::<E>().map(drop);
         let (is, has_name) = (RecordedEvent::is::<E>, RecordedEvent::has_name_of::<E>);
-        self.types.push(EventType { id, name: E::NAME, is, has_name, read });
+        self.types.push(EventType { id, name: E::NAME, is, has_name, read, people: people::<E> });
         let index = self.types.len() - 1;
         for name in E::NAMES {
             let indexes = self.by_name.entry(name).or_default();

@@ -7,17 +7,18 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use catga_core::Fault;
+use catga_core::key_owners::GUEST;
 use catga_runtime::APPLICATION_PREFIX;
 
 use super::{Access, AccessError, Policy, cross_site};
-use crate::auth::callers::{Proof, Throttle, bearer};
+use crate::auth::callers::{Proof, Tenants, Throttle, bearer};
 use crate::auth::challenge;
 use crate::auth::layer_recheck::Admission;
-use crate::auth::rates::Limit;
+use crate::auth::rates::RouteLimits;
 use crate::auth::slots::Slot;
 use crate::request::call_headers::CallHeaders;
 use crate::response::problem::FAULT_TEXTS;
-use crate::{Principal, Problem, Rate};
+use crate::{Principal, Problem};
 
 /// How often the credential of a silent stream is rechecked. It is also checked before each message.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -72,7 +73,7 @@ impl AdmittedClient {
     pub(crate) fn write_to(&self, call: &mut CallHeaders, access: &Access) {
         match self {
             Self::Caller(caller, _) => caller.write_to(call.context_mut()),
-            Self::Anonymous if access.callers.is_some() => call.set_anonymous(),
+            Self::Anonymous if access.callers.is_some() => call.set_guest(GUEST),
             Self::Anonymous | Self::Operator => {}
         }
     }
@@ -86,7 +87,9 @@ pub(crate) struct Guard {
     subject: String,
     /// A caller needs all of these grants.
     pub(crate) grants: Vec<String>,
-    limits: Vec<Limit>,
+    /// True if a caller without a tenant is refused.
+    needs_tenant: bool,
+    limits: RouteLimits,
     /// True if the total rate and the limit of concurrent requests apply.
     has_total_limits: bool,
     /// True if every request is anonymous, whatever credential it has.
@@ -97,13 +100,18 @@ impl Guard {
     pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
         let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
         let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
-        let limits = access.rates.all.into_iter().filter(|_| audience != Audience::Operators);
+        let limits = match audience {
+            Audience::Operators => RouteLimits::default(),
+            _ => access.rates.of_all_routes.clone(),
+        };
+        let has_tenants = access.has_tenants && access.tenants_of_callers() != Tenants::Never;
         Self {
             access: Arc::clone(access),
             audience,
             subject,
             grants,
-            limits: limits.collect(),
+            needs_tenant: has_tenants && audience == Audience::Callers,
+            limits,
             has_total_limits: audience.has_total_limits(),
             ignores_credentials: false,
         }
@@ -116,24 +124,26 @@ impl Guard {
         Self {
             subject,
             grants,
-            limits: Vec::new(),
+            needs_tenant: false,
+            limits: RouteLimits::default(),
             has_total_limits: false,
             ..Self::new(access, Audience::Callers)
         }
     }
 
-    /// Admits the clients that `policy` allows for the message `name`. It lacks the rate of the route.
+    /// Admits the clients that `policy` allows for the message `name`. It lacks the rates of the route.
     pub(crate) fn of_route(access: &Arc<Access>, name: &str, policy: &Policy) -> Self {
         let mut guard = Self::new(access, policy.audience());
         guard.subject = format!("`{name}`");
         guard.grants.extend_from_slice(&policy.grants);
+        guard.needs_tenant &= !policy.is_for_any_tenant;
         guard.ignores_credentials = policy.is_anonymous;
         guard
     }
 
-    /// Adds a rate limit for this route, on top of the server-wide limit.
-    pub(crate) fn limited_to(mut self, rate: Option<Rate>) -> Self {
-        self.limits.extend(rate.map(|rate| self.access.rates.add(rate)));
+    /// Adds the rate limits of a route, on top of the server-wide limits.
+    pub(crate) fn with_rates_of(mut self, policy: &Policy) -> Self {
+        self.access.rates.add(&mut self.limits, policy.rate, policy.rate_per_tenant);
         self
     }
 
@@ -387,6 +397,12 @@ impl Guard {
             AdmittedClient::Caller(caller, _) => {
                 match self.grants.iter().find(|grant| !caller.grants.contains(grant)) {
                     Some(grant) => Err(lacks(grant, &self.grants)),
+                    None if self.needs_tenant && caller.tenant.is_none() => {
+                        Err(AccessError::Denied(format!(
+                            "{subject} needs a caller with a tenant: use a credential that has one. To admit other \
+                             callers, the service must add `.any_tenant()`, or `merge_open` for an axum route"
+                        )))
+                    }
                     None => Ok(()),
                 }
             }

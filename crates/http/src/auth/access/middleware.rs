@@ -6,15 +6,15 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::{Body, Bytes, HttpBody};
-use axum::extract::{MatchedPath, Request};
+use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
 use catga_core::CurrentCall;
+use catga_core::key_owners::{FORMER_PROGRAM, OF_REQUEST};
 use hyper::body::Frame;
 
 use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
 use super::{AccessError, AdmittedClient, Guard};
-use crate::auth::exposures::Exposure;
 use crate::auth::slots;
 use crate::base::middleware::{Next, from_fn_with_state};
 use crate::base::trace::{RequestTrace, new_trace, trace_in};
@@ -74,7 +74,8 @@ async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Respo
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
         Ok(AdmittedClient::Caller(principal, _)) => principal,
         Ok(admitted) => {
-            let mut response = next.run(Request::from_parts(parts, body)).await;
+            let call = call_of_principal(guard, &parts);
+            let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
             if matches!(admitted, AdmittedClient::Operator) {
                 keep_private(&mut response);
             }
@@ -88,18 +89,26 @@ async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Respo
     {
         headers.set_trace(tracer.admit(trace));
     }
-    let call = match watch_client_key(&parts, guard) {
-        Some(watch) => CurrentCall::watching_keys(headers.context(), watch),
-        None => CurrentCall::of(headers.context()),
-    };
+    let call = CurrentCall::of_request(headers.context(), OF_REQUEST);
     parts.extensions.insert(AuthenticatedCaller { principal, guard: Arc::clone(guard) });
     let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
     keep_private(&mut response);
     if response.body().size_hint().exact().is_some() {
         return response;
     }
-    let call = CurrentCall::of(headers.context());
+    let call = CurrentCall::of_request(headers.context(), OF_REQUEST);
     response.map(|body| Body::new(BodyInCall { body, call }))
+}
+
+/// The call of a request that [`Routes::principal`](crate::Routes::principal) names, so that its keys are its own.
+fn call_of_principal(guard: &Guard, request: &Parts) -> CurrentCall {
+    let reader = guard.access.principal.as_ref();
+    let Some(principal) = reader.and_then(|reader| reader.read(&request.headers)) else {
+        return CurrentCall::NONE;
+    };
+    let mut context = catga_core::Context::current();
+    context.principal = Some(principal);
+    CurrentCall::of_request(&context, FORMER_PROGRAM)
 }
 
 /// Serves an open route to an address that has sent too many wrong credentials, as a webhook with a token of its own
@@ -125,20 +134,6 @@ async fn run_throttled(
 fn trace_id(parts: &Parts, guard: &Guard) -> u128 {
     let of_span = parts.extensions.get::<RequestTrace>().map(|it| it.0.trace_id);
     of_span.or_else(|| trace_in(&parts.headers)).unwrap_or_else(|| new_trace(&*guard.access.host))
-}
-
-/// Reports a handler that uses the `Idempotency-Key` of its request as a key of the program. Making the key the
-/// caller's own would run the retry of a request again, since the journal has its answer under the program's key.
-fn watch_client_key(parts: &Parts, guard: &Guard) -> Option<impl Fn(&str) + use<>> {
-    let (header, access) = (parts.headers.get("idempotency-key")?.clone(), guard.access.clone());
-    let path = parts.extensions.get::<MatchedPath>().cloned();
-    Some(move |key: &str| {
-        if header.to_str().is_ok_and(|it| it.trim_matches('"') == key.trim_matches('"')) {
-            access.report(Exposure::ClientKey(
-                path.as_ref().map_or("/*", MatchedPath::as_str).into(),
-            ));
-        }
-    })
 }
 
 /// A streamed body that is polled within the call, so that messages sent from it inherit the caller.

@@ -14,9 +14,10 @@ pub(crate) struct Policy {
     pub(crate) for_operators: bool,
     pub(crate) grants: Vec<String>,
     pub(crate) fields: CallerFields,
-    /// True if `Routes::tenant_field` does not apply.
+    /// True if the route is not bound to the tenant of its caller.
     pub(crate) is_for_any_tenant: bool,
     pub(crate) rate: Option<Rate>,
+    pub(crate) rate_per_tenant: Option<Rate>,
 }
 
 impl Policy {

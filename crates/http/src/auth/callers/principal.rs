@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use catga_core::key_owners::OF_CALLER;
 use catga_core::{Context, Grants, Timestamp};
 
 /// The longest id, tenant and prefix.
@@ -62,7 +63,7 @@ impl Principal {
         context.principal = Some(Arc::clone(&self.id));
         context.tenant.clone_from(&self.tenant);
         context.grants = self.grants.clone();
-        context.key_owner = context.qualified_principal();
+        context.key_owner = Some(OF_CALLER.into());
     }
 
     /// # Errors

@@ -49,7 +49,8 @@ pub(super) fn add(document: &mut Document<'_>, events: &EventsDescription<'_>) {
     let mut success = response("The events, oldest first", Some(page));
     add_link(&mut success);
     add_stream(&mut success);
-    let own: &[u16] = if query.is_some() { &[403] } else { &[] };
+    let may_deny = query.is_some() || document.access.has_tenants;
+    let own: &[u16] = if may_deny { &[403] } else { &[] };
     let mut responses = document.problems(policy, own, query.and_then(|query| query.rejections));
     responses["200"] = success;
     let id = document.free_id(&format!("Read{}Events", camel_case(category)));

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 use super::parameters::{self, in_header, in_query, prefer, session_token, text, trace_context};
 use super::responses::{add_header, add_link, add_stream, response};
 use super::{Document, SAGA_ACCEPTED};
-use crate::auth::access::Audience;
 use crate::openapi::components::Added;
 use crate::openapi::operation::{Handler, Operation};
 use crate::request::call_headers::ANONYMOUS_KEY_BYTES_MIN;
@@ -49,7 +48,7 @@ pub(super) fn add(
         let id = document.free_id(&format!("{}Answer", operation.name));
         described["operationId"] = json!(id);
         described["summary"] = json!(format!("Gets the answer to {method} {path}"));
-        described["parameters"] = answer_parameters();
+        described["parameters"] = answer_parameters(document.access.admits_guests(policy));
         described["requestBody"] = Value::Null;
         if let Some(responses) = described["responses"].as_object_mut() {
             let problems = document.problems(policy, &[404], operation.rejections);
@@ -66,11 +65,17 @@ const OF_A_BODY: [u16; 3] = [408, 413, 415];
 /// The statuses of a command whose effect is recorded.
 const OF_AN_EFFECT: [u16; 3] = [409, 429, 507];
 
-fn answer_parameters() -> Value {
+fn answer_parameters(admits_guests: bool) -> Value {
     let schema = object! { "type": "string", "minLength": 1 };
     let mut key = in_query("key", "The key of a saga of the caller", schema);
     key["required"] = json!(true);
-    json!([key, prefer("`wait=SECONDS`: how long to wait for the answer"), trace_context()])
+    let mut parameters = vec![key];
+    if admits_guests {
+        let description = "The token in the `Location`. A guest gets 404 without it";
+        parameters.push(in_query("token", description, text()));
+    }
+    parameters.extend([prefer("`wait=SECONDS`: how long to wait for the answer"), trace_context()]);
+    json!(parameters)
 }
 
 /// The fields of a query: as `form` with `explode`, the default of OpenAPI, or as JSON if that cannot express them.
@@ -163,7 +168,7 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Val
         Handler::Plain => return None,
     };
     let is_anonymous =
-        document.access.callers.is_some() && operation.policy.audience() == Audience::Anyone;
+        document.access.knows_callers && document.access.admits_guests(&operation.policy);
     let length_min = if is_anonymous { ANONYMOUS_KEY_BYTES_MIN } else { 1 };
     let schema = object! { "type": "string", "pattern": format!("^[!-~]{{{length_min},255}}$") };
     Some(in_header("Idempotency-Key", description, schema))

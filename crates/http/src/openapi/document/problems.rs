@@ -54,7 +54,8 @@ impl Document<'_> {
         let has_callers = self.access.callers.is_some();
         let is_guarded =
             (has_callers && !policy.is_anonymous) || policy.audience() == Audience::Operators;
-        let is_limited = has_callers || policy.rate.is_some() || self.access.rates.all.is_some();
+        let has_rate = !self.access.rates.of_all_routes.is_empty();
+        let is_limited = has_callers || policy.rate.is_some() || has_rate;
         let has_total = self.access.rates.total.is_some() && policy.audience().has_total_limits();
         let mut statuses: BTreeSet<_> = ALWAYS.iter().chain(own).copied().collect();
         statuses.extend([401, 403].into_iter().filter(|_| is_guarded));

@@ -18,7 +18,8 @@ async fn only_an_application_of_the_export_is_admitted() {
     let of_tenant = add(application("orders").with_tenant("acme"));
     let ((routes, key), mut limits) = (routes(&dir), Limits::default());
     limits.command_bytes = 4096;
-    let served = Served::start_with(payments().limits(limits), routes, |server| server).await;
+    let builder = payments().separate_tenants().limits(limits);
+    let served = Served::start_with(builder, routes, |server| server).await;
     let (charge, large) = (r#"{"order":1,"cents":1}"#, " ".repeat(4097));
     let before = served.node.position();
     for (key, name, body, status, cause) in [

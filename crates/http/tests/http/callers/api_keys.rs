@@ -17,7 +17,8 @@ async fn a_change_of_the_file_takes_effect_within_a_second() {
     let first = fs::read_to_string(&file).expect("it exists");
     assert!(!first.contains(&billing[6..]), "{first}");
     let keys = ApiKeys::in_file(&file).expect("it is valid");
-    let served = Served::start(Routes::new("").callers(keys).route("/me", get::<WhoAmI>())).await;
+    let routes = Routes::new("").callers(keys).route("/me", get::<WhoAmI>().any_tenant());
+    let served = Served::with_tenants(routes).await;
     let me = async |key: &str| served.get("/me", &[("x-api-key", key)]).await;
     assert_eq!(me(&billing).await.json(), r#"billing {"orders:read"}"#);
     let as_bearer = served.get("/me", &[("authorization", &format!("bearer {billing}"))]).await;

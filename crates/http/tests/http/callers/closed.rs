@@ -92,7 +92,8 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
         .history::<Order>()
         .merge(merged())
         .merge_open(Router::new().route("/news", axum_get("news")));
-    let served = Served::start_with(builder(), routes, |server| server.operators("admin")).await;
+    let builder = builder().separate_tenants();
+    let served = Served::start_with(builder, routes, |server| server.operators("admin")).await;
     let token = |key, mut claims: serde_json::Value| {
         claims["org"] = "acme".into();
         ("authorization", bearer(&issuer.url, key, &claims))
@@ -143,7 +144,7 @@ async fn each_route_admits_only_its_audience_by_each_credential_and_method() {
 
 #[tokio::test]
 async fn errors_say_what_is_missing_and_reveal_no_panic() {
-    let served = Served::start(routes().callers(by_header)).await;
+    let served = Served::with_tenants(routes().callers(by_header)).await;
     let ship = async |user: &[(&str, &str)]| served.send("POST /orders/7/ship", user, "").await;
     let advice = "`order.ship` needs a caller: send a credential of this service";
     assert_eq!(ship(&[]).await.problem(), (401, advice.into()));
@@ -168,7 +169,7 @@ async fn the_program_opens_the_api_page_alone_or_with_metrics_and_status() {
         (routes().open_api_page(), 200, 401),
         (routes().open_pages(), 200, 200),
     ] {
-        let served = Served::start(routes.callers(by_header)).await;
+        let served = Served::with_tenants(routes.callers(by_header)).await;
         for (path, status) in [
             ("/openapi.json", api),
             ("/openapi-program.json", api),
@@ -189,7 +190,7 @@ async fn openapi_names_the_credentials_and_omits_the_fields_of_the_caller() {
             Tokens::of(&issuer.url, "store").tenant("org").grants_only_in("roles").prefix("user:"),
         )
         .callers(by_header);
-    let served = Served::start(routes).await;
+    let served = Served::with_tenants(routes).await;
     let document = served.get("/openapi.json", &[("x-user", "7")]).await.json();
     check_references(&document, &document);
     let components = &document["components"];

@@ -126,7 +126,7 @@ impl Blog {
 }
 
 fn blog() -> Builder {
-    Catga::builder().service(|n| Blog(n.states()))
+    Catga::builder().separate_tenants().shared_by_tenants::<Article>().service(|n| Blog(n.states()))
 }
 
 /// Takes a token `ID[,TENANT]` at its word.
@@ -142,9 +142,9 @@ fn by_token() -> Authentication {
 fn routes() -> Routes {
     let of_tenant = get::<Read>().open().caller_is("viewer").tenant_is("tenant");
     Routes::new("Blog")
-        .route("/article", get::<Read>().open().caller_is("viewer").live())
+        .route("/article", get::<Read>().open().any_tenant().caller_is("viewer").live())
         .route("/tenant", of_tenant.operation("ReadOfTenant"))
-        .route("/public", get::<Read>().open().operation("ReadPublic"))
+        .route("/public", get::<Read>().open().any_tenant().operation("ReadPublic"))
         .route("/comments", post::<Comment>().open().caller_is("viewer").ignore_unknown_fields())
 }
 
@@ -173,7 +173,7 @@ async fn a_guest_is_none_and_a_caller_is_its_id() {
 #[tokio::test]
 async fn a_guest_cannot_set_the_field_in_any_spelling() {
     let draft = get::<ReadDraft>().open().caller_is("viewer");
-    let by_path = get::<Read>().open().caller_is("viewer").operation("ReadByPath");
+    let by_path = get::<Read>().open().any_tenant().caller_is("viewer").operation("ReadByPath");
     let routes = routes().route("/draft", draft).route("/articles/{article}", by_path);
     let app = start(routes.callers(by_token())).await;
     for name in ["viewer", "%76iewer", "user", "Viewer"] {
@@ -281,7 +281,7 @@ async fn a_live_query_keeps_its_guest_or_caller() {
 
 #[tokio::test]
 async fn the_query_of_a_stream_decides_about_guests_too() {
-    let reader = get::<Read>().open().caller_is("viewer");
+    let reader = get::<Read>().open().any_tenant().caller_is("viewer");
     let is_ann = |reply: &String| reply.starts_with(ANN);
     let routes = Routes::new("").callers(by_token());
     let app = start(routes.events_where::<Article, _>("/{article}/events", reader, is_ann)).await;

@@ -8,11 +8,11 @@ use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use catga::prelude::*;
 use catga::{Cluster, Node};
-use catga_http::{Authentication, Principal, Routes, Server, Tokens, get, post};
+use catga_http::{Authentication, Principal, Rate, Routes, Server, Tokens, get, post};
 
 use super::issuer::key_set;
 use crate::app::TestApp;
-use crate::store::{GetOrder, Place, WhoAmI, builder, by_header};
+use crate::store::{GetAccount, GetOrder, Place, WhoAmI, builder, by_header};
 
 fn error(node: &Node, routes: Routes) -> String {
     routes.into_router(node.clone()).expect_err("they are invalid").to_string()
@@ -20,7 +20,7 @@ fn error(node: &Node, routes: Routes) -> String {
 
 #[tokio::test]
 async fn contradicting_options_name_their_route() {
-    let node = builder().start().await.expect("it starts");
+    let node = builder().separate_tenants().start().await.expect("it starts");
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("keys.json");
     std::fs::write(&file, serde_json::json!(key_set(&[1])).to_string()).expect("it is written");
@@ -30,6 +30,7 @@ async fn contradicting_options_name_their_route() {
         Authentication::from(async |_: &Parts| Ok(Some(Principal::new("a")))).prefix(prefix)
     };
     let (me, order) = (get::<WhoAmI>, || get::<GetOrder>().caller_is("customer"));
+    let rate = Rate::per_second(1);
     for (routes, expected) in [
         (none().route("/a", me().needs("a")), "GET /a: `.needs(…)` needs callers"),
         (none().route("/a", order()), "GET /a: `.caller_is(…)` needs callers"),
@@ -40,6 +41,11 @@ async fn contradicting_options_name_their_route() {
         (closed().route("/a", order().tenant_is("customer")), "name the same field"),
         (none().callers(tokens().tenant("org")).route("/a", order()), "add `.tenant_is(…)`"),
         (none().callers(tokens()).route("/a", order().tenant_is("tenant")), "`Tokens::tenant`"),
+        (none().rate_per_tenant(rate), "`Routes::rate_per_tenant` needs callers"),
+        (none().route("/a", me().rate_per_tenant(rate)), "`.rate_per_tenant(…)` needs callers"),
+        (none().callers(tokens()).rate_per_tenant(rate), "needs callers with tenants"),
+        (closed().route("/a", me().anonymous().rate_per_tenant(rate)), "contradicts `.rate_per"),
+        (closed().rate_per_tenant(Rate::per_second(0)), "admits no request"),
         (closed().callers(tokens()), "give all but one a prefix"),
         (none().callers(prefixed("a:")).callers(prefixed("a:b:")), "neither may begin"),
         (closed().principal(|_| None), "replaces `Routes::principal`"),
@@ -57,10 +63,38 @@ async fn contradicting_options_name_their_route() {
     let both = error(&node, routes);
     assert!(both.contains("GET /a") && both.contains("GET /b"), "{both}");
     assert_eq!(both.matches("add `Routes::callers`").count(), 1, "{both}");
-    let global = none().callers(tokens().tenant("org")).ids_are_global().route("/a", order());
+    let account = get::<GetAccount>().caller_is("number");
+    let global = none().callers(tokens().tenant("org")).ids_are_global().route("/a", account);
     assert!(global.into_router(node.clone()).is_ok());
     let error = Server::new(node, none()).operators("admin").run().await.expect_err("no callers");
     assert!(error.to_string().contains("`Server::operators` needs callers"), "{error}");
+}
+
+#[tokio::test]
+async fn routes_that_name_tenants_need_a_node_that_separates_them() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, serde_json::json!(key_set(&[1])).to_string()).expect("it is written");
+    let naming_tenants = || {
+        let tokens = Tokens::of("login", "store").keys_in(file.path()).tenant("org");
+        let closed = || Routes::new("").callers(by_header);
+        [
+            Routes::new("").callers(tokens),
+            closed().tenant_field("tenant").route("/a", get::<GetOrder>()),
+            closed().route("/a", get::<GetOrder>().tenant_is("tenant")),
+            closed().rate_per_tenant(Rate::per_second(1)),
+        ]
+    };
+    let without = builder().start().await.expect("it starts");
+    for routes in naming_tenants() {
+        let error = error(&without, routes);
+        assert!(error.contains("add `.separate_tenants()`"), "{error}");
+    }
+    let with = builder().separate_tenants().start().await.expect("it starts");
+    for routes in naming_tenants() {
+        assert_eq!(routes.into_router(with.clone()).err(), None);
+    }
+    let exempt = Routes::new("").callers(by_header).route("/a", get::<GetOrder>().any_tenant());
+    assert_eq!(exempt.into_router(without).err(), None);
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ async fn it_fills_the_field_of_earlier_and_later_routes() {
             |_| true,
         )
         .callers(by_header);
-    let served = Served::start(routes).await;
+    let served = Served::with_tenants(routes).await;
     let order = served.place(&[ACME], "a secret").await;
     let forged = r#"{"item":"a","tenant":"acme"}"#;
     assert_eq!(served.send("POST /orders", &[GLOBEX], forged).await.status, 400);
@@ -39,7 +39,7 @@ async fn it_fills_the_field_of_earlier_and_later_routes() {
     }
     let got = served.get("/tenants/acme/orders?customer=7", &[("x-user", "8,us,support")]).await;
     assert_eq!(got.json()[0]["order"], order);
-    assert_eq!(served.get("/me", &[("x-user", "7")]).await.status, 200, "it has no such field");
+    assert_eq!(served.get("/me", &[ACME]).await.status, 200, "it has no such field");
     let document = served.get("/openapi.json", &[ACME]).await.json();
     assert!(!document["paths"]["/orders"]["get"]["parameters"].to_string().contains("tenant"));
 }
@@ -105,7 +105,7 @@ struct Exists {
 
 #[tokio::test]
 async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
-    let node = builder().start().await.expect("it starts");
+    let node = builder().separate_tenants().start().await.expect("it starts");
     let of = |field| Routes::new("").callers(by_header).tenant_field(field);
     let (routes, list) = (|| of("tenant"), get::<ListOrders>);
     for (routes, expected) in [
@@ -134,6 +134,38 @@ async fn a_route_at_which_a_client_could_choose_the_tenant_is_an_error() {
     }
     let exempt = routes().route("/a", list().for_operators().any_tenant());
     assert!(exempt.into_router(node).is_ok());
+}
+
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "order.move")]
+#[serde(rename_all = "camelCase")]
+struct Move {
+    tenant_id: String,
+}
+
+#[tokio::test]
+async fn without_the_declaration_a_client_fills_no_field_that_names_a_tenant() {
+    let node = builder().separate_tenants().start().await.expect("it starts");
+    let routes = || Routes::new("").callers(by_header);
+    let list = get::<ListOrders>;
+    for (routes, expected) in [
+        (routes().route("/a", list()), "would set `tenant` within `order.list`"),
+        (routes().route("/a/{tenant}", list()), "would set `tenant` within `order.list`"),
+        (routes().route("/a", list().open()), "would set `tenant` within `order.list`"),
+        (Routes::new("").route("/a", list()), "would set `tenant` within `order.list`"),
+        (routes().route("/a", post::<Move>()), "would set `tenantId` within `order.move`"),
+        (routes().route("/a", post::<Hide>()), "would set `tenant` within `order.hide`"),
+        (routes().route("/a", post::<Import>()), "would set `tenant` within `order.import`"),
+        (routes().route("/a", post::<Merge>().tenant_is("tenant")), "within `order.merge`"),
+    ] {
+        let error = routes.into_router(node.clone()).expect_err(expected).to_string();
+        assert!(error.contains(expected) && error.contains("`.any_tenant()`"), "{error}");
+    }
+    for list in [list().tenant_is("tenant"), list().any_tenant()] {
+        assert_eq!(routes().route("/a", list).into_router(node.clone()).err(), None);
+    }
+    let without_tenants = builder().start().await.expect("it starts");
+    assert_eq!(routes().route("/a", list()).into_router(without_tenants).err(), None);
 }
 
 /// Admits every reader.
@@ -171,11 +203,20 @@ async fn only_routes_for_all_tenants_serve_the_stream_of_another() {
     for accept in ["application/json", "text/event-stream"] {
         assert_eq!(served.get(&own, &[GLOBEX, ("accept", accept)]).await.status, 403, "{accept}");
     }
+    for reader in [GLOBEX, ("x-user", "7"), ("x-other", "")] {
+        for accept in ["application/json", "text/event-stream"] {
+            let got = served.get(&format!("/open/{order}"), &[reader, ("accept", accept)]).await;
+            assert_eq!(got.status, 403, "{reader:?} {accept}");
+        }
+    }
+    let absent = format!("/open/{}", Uuid::nil());
+    assert_eq!(served.get(&absent, &[GLOBEX]).await.status, 200);
+    assert_eq!(served.get(&absent, &[]).await.status, 403, "a guest cannot tell which ones exist");
     let operator = ("x-user", "8,us,admin");
     for (path, reader) in [
         (own, ACME),
         (format!("/any/{order}"), GLOBEX),
-        (format!("/open/{order}"), GLOBEX),
+        (format!("/open/{order}"), ACME),
         (format!("/streams/order/{order}"), operator),
         ("/events".to_owned(), operator),
     ] {

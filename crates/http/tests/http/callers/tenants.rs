@@ -4,10 +4,11 @@ use axum::extract::{Path, State};
 use catga::Context;
 use catga::prelude::*;
 use catga::status::SagaState;
-use catga_http::{Caller, Routes, get, post};
+use catga_http::{Caller, Routes, Tokens, get, post};
 use serde_json::json;
 
-use crate::store::{Draw, GetAccount, Served, Track, by_header, routes};
+use super::issuer::{Issuer, bearer};
+use crate::store::{Draw, GetAccount, Served, Track, WhoAmI, builder, by_header, routes};
 
 const ACME_7: (&str, &str) = ("x-user", "7,acme,orders:track");
 const OTHERS: [(&str, &str); 2] =
@@ -15,7 +16,7 @@ const OTHERS: [(&str, &str); 2] =
 
 #[tokio::test]
 async fn no_request_reads_the_order_of_another_caller() {
-    let served = Served::start(routes().callers(by_header)).await;
+    let served = Served::with_tenants(routes().callers(by_header)).await;
     let order = served.place(&[ACME_7], "a secret").await;
     let path = format!("/orders/{order}");
     assert_eq!(served.get(&path, &[ACME_7]).await.json()["item"], "a secret");
@@ -44,7 +45,7 @@ async fn no_request_reads_the_order_of_another_caller() {
     {
         assert_eq!(served.send("POST /orders", &[OTHERS[1]], body).await.status, 400, "{body}");
     }
-    let events = served.node.events().page(10).await.expect("they are read").events;
+    let events = served.node.events().all_tenants().page(10).await.expect("they are read").events;
     let [placed] = &*events else { panic!("{events:?}") };
     let meta = &placed.meta;
     assert_eq!((meta.principal.as_deref(), meta.tenant.as_deref()), (Some("7"), Some("acme")));
@@ -62,13 +63,13 @@ async fn an_id_that_does_not_identify_the_caller_fills_no_field() {
         let status = served.get("/account", &[("x-user", user)]).await.status.as_u16();
         assert!([400, 403].contains(&status), "{user}: {status}");
     }
-    let served = Served::start(routes().ids_are_global()).await;
+    let served = Served::with_tenants(routes().ids_are_global()).await;
     assert_eq!(served.get("/account", &[("x-user", "7,acme")]).await.json(), 7);
 }
 
 #[tokio::test]
 async fn each_caller_of_each_tenant_has_its_own_keys() {
-    let served = Served::start(routes().callers(by_header)).await;
+    let served = Served::with_tenants(routes().callers(by_header)).await;
     let key = "0123456789abcdef";
     let draw = async |user| {
         served.send("POST /tickets", &[user, ("idempotency-key", key)], "").await.json()
@@ -89,7 +90,7 @@ async fn each_caller_of_each_tenant_has_its_own_keys() {
 
 #[tokio::test]
 async fn a_saga_answers_only_the_caller_that_has_begun_it() {
-    let served = Served::start(routes().callers(by_header)).await;
+    let served = Served::with_tenants(routes().callers(by_header)).await;
     let order = served.place(&[ACME_7], "tea").await;
     let headers = [ACME_7, ("idempotency-key", "k"), ("prefer", "respond-async")];
     let begun = served.send(&format!("POST /orders/{order}/track"), &headers, "").await;
@@ -121,21 +122,74 @@ async fn the_key_of_an_anonymous_saga_does_not_follow_from_the_id_of_its_call() 
 }
 
 #[tokio::test]
-async fn a_key_of_the_client_that_a_handler_shares_with_all_callers_is_reported() {
+async fn a_key_that_an_axum_handler_sets_belongs_to_the_caller() {
     let draw = async |State(node): State<Node>, Path(how): Path<String>, caller: Caller| {
+        let call = node.send(Draw {}).key("k");
         let call = match &*how {
-            "own" => node.send(Draw {}).context(caller.into()).key("k"),
-            "program" => node.send(Draw {}).key("daily"),
-            _ => node.send(Draw {}).key("k"),
+            "explicit" => call.context(caller.into()),
+            "program" => call.context(Context::default()),
+            _ => call,
         };
-        axum::Json(call.await.expect("it is drawn"))
+        call.await.expect("it is drawn")
     };
     let merged = axum::Router::new().route("/draw/{how}", axum::routing::post(draw));
-    let served = Served::start(routes().callers(by_header).merge(merged)).await;
-    for (how, expected) in [("own", &[][..]), ("program", &[]), ("shared", &["key-shared"])] {
-        let headers = [("x-user", "7"), ("idempotency-key", "k")];
-        assert_eq!(served.send(&format!("POST /draw/{how}"), &headers, "").await.status, 200);
-        let codes: Vec<_> = served.node.health().findings.iter().map(|it| it.code).collect();
-        assert_eq!(codes, expected, "{how}");
+    let served = Served::with_tenants(routes().callers(by_header).merge(merged)).await;
+    let draw =
+        async |how: &str, user| served.send(&format!("POST /draw/{how}"), &[user], "").await.text();
+    let of_program = served.node.send(Draw {}).key("k").await.expect("it is drawn");
+    let mut tickets = vec![of_program.clone()];
+    for user in [ACME_7, OTHERS[0], OTHERS[1]] {
+        let ticket = draw("plain", user).await;
+        assert!(!tickets.contains(&ticket), "{user:?} gets {ticket}");
+        assert_eq!(draw("plain", user).await, ticket);
+        assert_eq!(draw("explicit", user).await, ticket);
+        assert_eq!(draw("program", user).await, of_program);
+        tickets.push(ticket);
     }
+}
+
+#[tokio::test]
+async fn a_caller_without_a_tenant_passes_only_the_routes_that_say_so() {
+    let own = |path| axum::Router::new().route(path, axum::routing::get("done"));
+    let routes = crate::reads::live_routes()
+        .callers(by_header)
+        .route("/closed", get::<WhoAmI>().operation("Closed"))
+        .route("/any", get::<WhoAmI>().any_tenant().operation("Any"))
+        .merge(own("/report"))
+        .merge_open(own("/news"))
+        .fallback(axum::routing::get("the rest"));
+    let builder = builder().separate_tenants();
+    let served = Served::start_with(builder, routes, |server| server.operators("admin")).await;
+    let order = served.place(&[ACME_7], "tea").await;
+    let intern = [("x-user", "7,,orders:ship,orders:track,admin")];
+    for line in [
+        "GET /closed".to_owned(),
+        format!("POST /orders/{order}/ship"),
+        "GET /catga/sagas/Track?key=k".to_owned(),
+        format!("GET /orders/{order}/events"),
+        "GET /report".to_owned(),
+        "GET /elsewhere".to_owned(),
+    ] {
+        let (status, detail) = served.send(&line, &intern, "").await.problem();
+        assert!(status == 403 && detail.contains("`.any_tenant()`"), "{line}: {detail}");
+    }
+    for line in [
+        "GET /any",
+        "GET /me",
+        "GET /news",
+        "POST /operators/tickets",
+        "GET /openapi.json",
+        "GET /metrics",
+    ] {
+        assert_eq!(served.send(line, &intern, "").await.status, 200, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn callers_that_never_have_a_tenant_need_none() {
+    let issuer = Issuer::start(Some(vec![1]), None).await;
+    let routes = Routes::new("").callers(Tokens::of(&issuer.url, "store"));
+    let served = Served::with_tenants(routes.route("/me", get::<WhoAmI>())).await;
+    let token = bearer(&issuer.url, 1, &json!({}));
+    assert_eq!(served.get("/me", &[("authorization", &token)]).await.json(), "7 {}");
 }

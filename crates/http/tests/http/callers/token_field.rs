@@ -138,6 +138,9 @@ async fn the_field_has_the_token_of_a_caller_and_is_none_for_a_guest() {
     let guest = app.send("GET /open", &[], "").await;
     assert_eq!((guest.status.as_u16(), guest.header("vary")), (200, Some("authorization")));
     assert_eq!(guest.json(), json!(null));
+
+    let node = Catga::builder().separate_tenants().service(|_| Sessions).start().await;
+    let app = TestApp::new(node.expect("it starts"), routes().callers(by_token()));
     let of_acme = [("authorization", "Token of-acme")];
     assert_eq!(app.send("GET /session", &of_acme, "").await.json(), "of-acme");
 }

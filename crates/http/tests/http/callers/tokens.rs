@@ -36,7 +36,7 @@ async fn a_token_gives_its_caller_until_it_expires() {
     let issuer = Issuer::start(Some(vec![1]), None).await;
     let tokens =
         Tokens::of(format!("{}/", issuer.url), "store").tenant("org").grants_only_in("scope");
-    let served = Served::start(routes(tokens)).await;
+    let served = Served::with_tenants(routes(tokens)).await;
     let claims = json!({"org": "acme", "scope": "a b", "exp": served.host.wall_ms() / 1000 + 100});
     let token = bearer(&issuer.url, 1, &claims);
     for _ in 0..2 {
@@ -104,7 +104,7 @@ async fn a_hook_changes_or_refuses_a_verified_caller_and_cannot_prolong_it() {
             address => Ok(Principal::new(address)),
         })
         .map_caller(|caller, _| Ok(caller.with_tenant("acme")));
-    let served = Served::start(routes(tokens)).await;
+    let served = Served::with_tenants(routes(tokens)).await;
     let exp = served.host.wall_ms() / 1000 + 100;
     let token = |email: Option<&str>| bearer(&issuer.url, 1, &json!({"email": email, "exp": exp}));
     let get = async |token: String| served.get("/me", &[("authorization", &token)]).await;

@@ -97,7 +97,14 @@ impl Translation<'_> {
         }
         self.commands.gate.admit_copied(&writes.events).await?;
 
-        for person in effect.erased {
+        for mut person in effect.erased {
+            // The two applications may have stored a tenant's person under different ids.
+            let (plain_id, tenant) = catga_core::split_owner(&person);
+            let tenant = tenant.map(String::from).or_else(|| effect.context.tenant.clone());
+            if tenant.is_some() && self.commands.node.has_tenants() {
+                person = self.commands.streams.person_to_erase(plain_id, tenant.as_deref()).await?;
+            }
+
             // A person is erased only once. Otherwise two applications that import each other would pass one erasure
             // back and forth for ever.
             let is_erased = matches!(
@@ -106,7 +113,7 @@ impl Translation<'_> {
             );
             if !is_erased && self.erased.insert(person.clone()) {
                 let reason = format!("erased by {}", self.copier.link.application);
-                let (event, records) = person_erased(&person, &reason);
+                let (event, records) = person_erased(&person, tenant.as_deref(), &reason);
                 writes.events.push(event);
                 writes.records.extend(records);
             }

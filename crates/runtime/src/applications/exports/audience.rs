@@ -143,6 +143,8 @@ impl Audience {
         if headers.saga_key.is_some() && !self.is_other_shard(caller) {
             headers.saga_key = None;
         }
+        // A `Personal` may be that of any person, and a handler may decrypt it. These callers can do that anyway.
+        headers.accepts_personal = self.source.has_people || self.is_other_shard(caller);
 
         let context = &mut headers.context;
         if headers.job_since.is_some() {
@@ -179,7 +181,9 @@ fn response_of(
     let caller_stores_faults = headers.is_background();
     let mut rejected = None;
     match &mut answer.said {
-        Said::Fault(fault) if caller_stores_faults && node.context.error_texts.are_encrypted() => {
+        Said::Fault(fault)
+            if caller_stores_faults && node.context.error_texts.may_be_personal() =>
+        {
             withhold_text(fault, message.message.name, headers.context.correlation.as_deref());
         }
         Said::Reply(reply) if headers.is_json => {

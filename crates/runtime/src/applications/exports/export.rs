@@ -80,6 +80,9 @@ impl Export {
     }
 
     /// Lets the callers decrypt personal data of this application, and learn which people this application erases.
+    ///
+    /// Without it, only other shards may send a message with a [`Personal`](catga_core::Personal), since a handler
+    /// could decrypt the data of any person for its caller.
     pub fn people(mut self) -> Self {
         self.has_people = true;
         self

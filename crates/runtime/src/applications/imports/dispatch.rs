@@ -337,7 +337,13 @@ fn set_key(
 /// the same key would get each other's answers.
 fn key_of_caller(context: &Context) -> Option<String> {
     let key = context.key.as_deref()?;
-    let mut owner = context.owner_of_key().unwrap_or_default();
+    let qualified = context.owner_of_key().unwrap_or_default();
+    // Callees have recorded these hashes, so an owner that the program has chosen stays without its tenant.
+    let mut owner = match context.key_owner.as_deref() {
+        None => context.principal.as_deref().unwrap_or_default(),
+        Some("") => "",
+        Some(_) => &qualified,
+    };
     let mut tenant = context.tenant.as_deref().unwrap_or_default();
     if Failpoint::CallKeyWithoutOwner.is_active() {
         owner = "";

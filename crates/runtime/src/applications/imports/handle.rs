@@ -18,7 +18,7 @@ use crate::base::context::NodeContext;
 use crate::base::late::Late;
 use crate::calls::{Calls, Repeat, check_resumed, decryption, origin, request};
 use crate::node::NodeInner;
-use crate::{BackupError, Backups, FindingCode, HandedOver, Node};
+use crate::{BackupError, Backups, HandedOver, Node};
 
 /// One import of a node, from [`Node::import`](crate::Node::import) or [`Wiring::import`](crate::Wiring::import). Its
 /// methods fail with `not-found` if the node has no such import.
@@ -48,10 +48,9 @@ impl ImportHandle {
     /// Asks the imported application to decrypt `data`. Returns `None` once that application has erased the person.
     /// That application's export needs [`people`](crate::applications::Export::people).
     ///
-    /// A subscriber, a send or a saga step may quote decrypted data in an error, whose text this application stores. So
-    /// if one of them decrypts, an erasure must reach those texts too. For that, this application needs root keys (the
-    /// master keys that encrypt personal data) and
-    /// [`erase_with_source`](crate::applications::Import::erase_with_source).
+    /// The error of a subscriber, a job or a saga step may quote decrypted data, and this application stores it. So if
+    /// such work decrypts, only the code of its error is kept. To keep the text until an erasure, give this application
+    /// root keys, and add [`erase_with_source`](crate::applications::Import::erase_with_source).
     ///
     /// A route cannot decrypt the reply of an imported message. Route a message of your own whose handler calls this.
     ///
@@ -74,7 +73,6 @@ impl ImportHandle {
             source.application.clone_from(shard_of(data.encrypted(), shards)?);
         }
         let (import, calls) = source.find()?;
-        warn_unless_erasable(&import, &calls.commands.node);
 
         let body = decryption::encode_request(data.stored_person(), data.encrypted());
         let request = request::new(decryption::NAME, 1, body, &NO_CONTEXT);
@@ -83,6 +81,11 @@ impl ImportHandle {
         let reply = link.reply(&calls, request, Repeat::Query, within).await?;
 
         let text = decryption::decode_reply(reply).map_err(|why| link.unreadable(&why))?;
+        // The error of a query, or of a task of the program, is not stored.
+        let is_error_stored = CallSite::current() != CallSite::Other;
+        if text.is_some() && is_error_stored && !is_erasable(&import, &calls.commands.node) {
+            calls.commands.node.error_texts.note_unerasable_value();
+        }
         // The error of the decoder is discarded, since it may quote the decrypted text.
         let decode = |text: bytes::Bytes| {
             F::decode_stored(&text).map_err(|_| link.unreadable(&"it has another type"))
@@ -243,31 +246,10 @@ fn lost_with<'a>(
     })
 }
 
-/// Reports a finding if decrypted data of `import` could outlive the person's erasure. That can happen when a
-/// subscriber, a send or a step decrypts it, because their error texts are stored and may quote the data. It is safe
-/// only if those texts are encrypted and this application repeats the erasures of the imported one.
-fn warn_unless_erasable(import: &CheckedImport, node: &NodeContext) {
-    // The caller is not a subscriber, a send or a step, so its errors are not stored.
-    if CallSite::current() == CallSite::Other {
-        return;
-    }
-
+/// True if an erasure in the imported application hides the error texts that `node` has stored.
+fn is_erasable(import: &CheckedImport, node: &NodeContext) -> bool {
     let copies_erasures = import.copy.as_ref().is_some_and(|copier| copier.has_erasures);
-    let remedy = match (node.error_texts.are_encrypted(), copies_erasures) {
-        (true, true) => return,
-        (true, false) => "add `.erase_with_source()` to the import",
-        (false, true) => "give this application root keys",
-        (false, false) => {
-            "give this application root keys, and add `.erase_with_source()` to the import"
-        }
-    };
-    let application = &import.link.application;
-    let message = format!(
-        "a subscriber, a send or a step decrypts personal data of `{application}`, and an error text that quotes it \
-         would outlast its erasure; {remedy}"
-    );
-    let finding = FindingCode::ImportUnerasable.finding(message).with("application", application);
-    node.findings.warn(finding);
+    copies_erasures && node.error_texts.are_encrypted()
 }
 
 impl fmt::Debug for ImportHandle {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NO_CONTEXT, split_shard_mark};
+use catga_core::{Context, Fault, FaultCode, NO_CONTEXT, split_shard_mark};
 use futures_util::future::join_all;
 use prost::Message;
 
@@ -15,7 +15,7 @@ use super::OwnShard;
 use crate::base::late::Late;
 use crate::calls::{Calls, Repeat, decryption, request};
 use crate::command::people::keys::RecordedPerson;
-use crate::command::people::{AllShards, Asked, erase_here};
+use crate::command::people::{AllShards, Asked, erase_stored};
 
 /// The name of the query, which only other shards may send.
 ///
@@ -33,6 +33,12 @@ struct Wanted {
     /// whom it does not know, so that the person never gets a key there.
     #[prost(string, optional, tag = "2")]
     erasure: Option<String>,
+    /// The tenant whose person `id` is. Each shard finds out under which id it has stored that person.
+    #[prost(string, optional, tag = "3")]
+    tenant: Option<String>,
+    /// True if `id` comes from an encrypted value, and so is the stored id.
+    #[prost(bool, tag = "4")]
+    is_stored: bool,
 }
 
 /// Implements `AllShards` for this node's shard, by sending the query to the other shards.
@@ -50,7 +56,8 @@ impl AllShards for ShardPeople {
         Box::pin(async move {
             let Self(own, _) = self;
             let shard = shard_of(value, own.shards.applications())?;
-            let Some(key) = self.ask(shard, id, None).await? else {
+            let wanted = Wanted { id: id.to_owned(), is_stored: true, ..Wanted::default() };
+            let Some(key) = self.ask(shard, wanted).await? else {
                 let why = format!("`{shard}` has never recorded the key of person `{id}`");
                 return Err(Fault::new(FaultCode::Unreadable, why));
             };
@@ -62,7 +69,13 @@ impl AllShards for ShardPeople {
     fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool> {
         let Self(own, _) = self;
         let shards = own.shards.applications().iter();
-        let replies = join_all(shards.map(|shard| self.ask(shard, id, erasure)));
+        let wanted = Wanted {
+            id: id.to_owned(),
+            erasure: erasure.map(str::to_owned),
+            tenant: Context::current().tenant.as_deref().map(str::to_owned),
+            is_stored: false,
+        };
+        let replies = join_all(shards.map(|shard| self.ask(shard, wanted.clone())));
         Box::pin(async {
             // Every shard is asked before a failure is returned, so an erasure reaches all shards that are up.
             let mut is_known = false;
@@ -75,15 +88,9 @@ impl AllShards for ShardPeople {
 }
 
 impl ShardPeople {
-    /// Sends the [query](NAME) about the person `id` to `shard`, which may be this node's own shard.
-    async fn ask(
-        &self,
-        shard: &str,
-        id: &str,
-        erasure: Option<&str>,
-    ) -> Result<Option<Bytes>, Fault> {
+    /// Sends the [query](NAME) to `shard`, which may be this node's own shard.
+    async fn ask(&self, shard: &str, wanted: Wanted) -> Result<Option<Bytes>, Fault> {
         let Self(own, calls) = self;
-        let wanted = Wanted { id: id.to_owned(), erasure: erasure.map(str::to_owned) };
         let calls = calls.get()?;
         let body = Bytes::from(wanted.encode_to_vec());
 
@@ -109,11 +116,15 @@ pub(crate) async fn answer(calls: &Calls, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = Wanted::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
     // Catch up first, so that the reply reflects every key and every erasure that was acknowledged.
     calls.node.confirmed_head(calls.node.limits.deadline).await?;
+    let mut id = wanted.id;
+    if !wanted.is_stored {
+        id = calls.commands.streams.person_to_erase(&id, wanted.tenant.as_deref()).await?;
+    }
     if let Some(reason) = &wanted.erasure {
-        Box::pin(erase_here(&calls.commands, &wanted.id, reason)).await?;
+        Box::pin(erase_stored(&calls.commands, &id, reason)).await?;
     }
 
-    let key = match calls.commands.people.recorded_person(&wanted.id).await? {
+    let key = match calls.commands.people.recorded_person(&id).await? {
         RecordedPerson::Known { key, .. } => Some(key.into()),
         RecordedPerson::Erased => Some(Vec::new()),
         RecordedPerson::Unknown => None,

@@ -4,7 +4,7 @@
 //! tell which shard runs the saga. So a node looks in its own journal first, and then asks all other shards at once.
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NO_CONTEXT};
+use catga_core::{Context, Fault, FaultCode, NO_CONTEXT};
 use catga_host::BoxFuture;
 use futures_util::future::select_all;
 use prost::Message;
@@ -30,9 +30,13 @@ pub(crate) struct WantedSaga {
     /// The idempotency key with which the saga was begun.
     #[prost(string, tag = "2")]
     key: String,
-    /// The owner of the idempotency key.
+    /// This and the next two fields of the caller's context decide who owns the key.
     #[prost(string, optional, tag = "3")]
-    owner: Option<String>,
+    key_owner: Option<String>,
+    #[prost(string, optional, tag = "4")]
+    principal: Option<String>,
+    #[prost(string, optional, tag = "5")]
+    tenant: Option<String>,
 }
 
 impl Node {
@@ -43,16 +47,21 @@ impl Node {
     }
 
     /// Finds the recorded call that began a saga, on this shard or on another one. The saga is identified by its
-    /// `command`, its idempotency `key`, and the `owner` of that key (normally the calling user).
+    /// `command`, its idempotency `key`, and the context of its `caller`.
     #[doc(hidden)]
     pub async fn recorded_call(
         &self,
         command: &str,
         key: &str,
-        owner: Option<&str>,
+        caller: &Context,
     ) -> Result<RecordedCall, Fault> {
-        let wanted =
-            WantedSaga { command: command.into(), key: key.into(), owner: owner.map(Into::into) };
+        let wanted = WantedSaga {
+            command: command.into(),
+            key: key.into(),
+            key_owner: caller.key_owner.as_deref().map(Into::into),
+            principal: caller.principal.as_deref().map(Into::into),
+            tenant: caller.tenant.as_deref().map(Into::into),
+        };
         let calls = &self.0.jobs.calls;
         match (find_here(&self.0.jobs.sagas, &wanted).await, &self.0.applications.shard) {
             (Err(fault), Some(shard))
@@ -104,8 +113,17 @@ pub(crate) async fn answer(sagas: &SagaRuntime, body: Bytes) -> Result<Bytes, Fa
 }
 
 async fn find_here(sagas: &SagaRuntime, wanted: &WantedSaga) -> Result<RecordedCall, Fault> {
-    let saga = Sagas(sagas).get(&wanted.command, &wanted.key, wanted.owner.as_deref());
-    let call = saga.status().await?.call;
+    let mut caller = Context::default();
+    caller.key_owner = wanted.key_owner.as_deref().map(Into::into);
+    // No caller gets the sagas of the principal `""`, which are stored apart.
+    caller.principal = wanted.principal.as_deref().filter(|id| !id.is_empty()).map(Into::into);
+    caller.tenant = wanted.tenant.as_deref().map(Into::into);
+    let status = Sagas(sagas).of_caller(&wanted.command, &wanted.key, caller).status().await?;
+
+    let secrets = &sagas.scheduler.commands.secrets;
+    let secret = secrets.for_hashes().await?.unwrap_or(secrets.of_process);
+    let token = secret.hash_bytes(["token of ", &status.stream].concat().as_bytes());
+    let call = RecordedCall { token: format!("{token:032x}"), ..status.call };
 
     // The HTTP route fetches the answer by sending the input of the saga again. Fail if that input would be routed to
     // another shard, where it would begin a second saga.

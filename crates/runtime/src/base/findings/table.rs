@@ -235,9 +235,6 @@ findings! {
         /// A `Personal`, or a command or an answer that is stored or comes from a peer, has a [field that may be
         /// renamed](../reference/event-versions.md#fields-that-may-be-renamed).
         FieldInDoubt = "field-in-doubt" (command, part, type), Day, "A field may be renamed";
-        /// Background work [decrypts its personal data](../reference/calls.md#personal-data), and no erasure would
-        /// reach an error text.
-        ImportUnerasable = "import-unerasable" (application), Day, "Erasures would miss imported personal data";
         /// A `Unique` or a `BlindIndex` was used for a value with [another number of
         /// parts](../reference/service-rules.md#names-of-indexes).
         IndexMixed = "index-mixed" (index), Day, "An index has values of different forms";
@@ -248,15 +245,6 @@ findings! {
         /// The program has sent a command with an empty or blank idempotency key, so an equal command with that key
         /// does not run.
         KeyEmpty = "key-empty" (command), Day, "A command has an empty idempotency key";
-        /// A request [without a principal](../reference/authentication.md#a-principal-without-callers) has reached a
-        /// command by a key that can be guessed.
-        KeyGuessable = "key-guessable" (command), Day, "An idempotency key can be guessed";
-        /// An [axum route](../guide/http.md#axum-and-tower) shares the key of its client with all callers, or two
-        /// tenants use one [key](../reference/authentication.md#owners-of-keys).
-        KeyShared = "key-shared" (command, path), Day, "Callers share an idempotency key";
-        /// Ids of two types have one number, or two tenants use one id, and so they are [one
-        /// person](../reference/personal-data-rules.md#ids-of-people).
-        PersonIdShared = "person-id-shared" (between), Day, "Two people share an id";
         /// A stream, an index, a singleton or the like exists on each shard, and the program has not
         /// [declared](../guide/shards.md#what-belongs-where) where it belongs. The message has the declaration to write.
         PlacementUndeclared = "placement-undeclared" (pub kind, name), Process, "The shards lack a declaration";
@@ -284,17 +272,11 @@ findings! {
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
         /// A job, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
         SendForbidden = "send-forbidden" (command), Day, "A job was forbidden";
-        /// Two tenants or two commands use one [name of a job](../reference/schedule-rules.md#names-of-sends), or a
-        /// name is written both as a tuple and as a text.
-        SendNameShared = "send-name-shared" (command), Day, "Two jobs share a name";
         /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`, or
         /// has [read `States`](../guide/reading.md#deciding-by-a-list) without `tx.require`.
         StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without an append condition";
         /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
         StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
-        /// A tenant has used a [stream that another began](../reference/authentication.md#streams-of-tenants), or
-        /// an indexed stream [belongs to no tenant](../reference/index-rules.md#tenants).
-        StreamShared = "stream-shared" (category), Day, "Two tenants share a stream";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
         /// rebuild would repeat that.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";

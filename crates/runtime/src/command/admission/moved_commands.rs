@@ -7,7 +7,6 @@ use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, Outcome};
 use catga_engine::Lookup;
 
-use super::call_context::{check_tenant, idempotency_key};
 use super::{Admission, PayloadHashes};
 
 impl Admission {
@@ -24,7 +23,7 @@ impl Admission {
         context: &Context,
     ) -> Result<Option<StepResult>, Fault> {
         let journal = &*self.node.journal;
-        let key = idempotency_key(name, context);
+        let key = self.stored_key(name, context).await?;
         let id = context.message_id;
         if key.is_none() && id.is_none() {
             return Ok(None);
@@ -44,7 +43,6 @@ impl Admission {
         let id = id.unwrap_or_default();
         let Some((offset, _)) = journal.recorded(id, key.as_ref()).await? else { return Ok(None) };
         let outcome = self.node.outcome(offset).await?;
-        check_tenant(&self.node, name, context, outcome.tenant.as_deref())?;
 
         // The recorded answer fits only the same payload, in the same version of the command.
         let secret = self.secrets.for_hashes().await?;

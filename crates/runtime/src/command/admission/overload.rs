@@ -16,10 +16,9 @@
 use std::time::Duration;
 
 use catga_core::{CallSite, Context, Fault, FaultCode};
-use catga_engine::Lookup;
+use catga_engine::{IdempotencyKey, Lookup};
 
 use super::backlog::Overload;
-use super::call_context::idempotency_key;
 use super::in_flight::CommandIdentity;
 use super::{Admission, PayloadHashes, TableGate};
 
@@ -37,7 +36,7 @@ impl Admission {
     /// The reason to reject a command that the program has sent on this node, or `None` if it may be admitted.
     pub(crate) fn reason_to_shed_call(
         &self,
-        name: &str,
+        key: Option<&IdempotencyKey>,
         hashes: PayloadHashes,
         context: &Context,
     ) -> Option<ShedReason<'_>> {
@@ -45,14 +44,14 @@ impl Admission {
             return None;
         }
         let remaining = context.deadline.unwrap_or(self.node.limits.deadline);
-        self.reason_to_shed(name, hashes, context, remaining)
+        self.reason_to_shed(key, hashes, context, remaining)
     }
 
     /// The reason to reject a new command that would wait too long, in the backlog or for a table. `remaining` is the
     /// time until its deadline. A retry is never rejected.
     pub(super) fn reason_to_shed(
         &self,
-        name: &str,
+        key: Option<&IdempotencyKey>,
         hashes: PayloadHashes,
         context: &Context,
         remaining: Duration,
@@ -64,7 +63,7 @@ impl Admission {
 
         // During an election no command is rejected, however long the backlog is.
         let has_leader = self.term_of_leader().is_some();
-        if !has_leader || self.is_retry(name, hashes, context) {
+        if !has_leader || self.is_retry(key, hashes, context) {
             return None;
         }
         Some(reason)
@@ -128,17 +127,20 @@ impl Admission {
     ///
     /// Such a retry adds no work, so it is not rejected. Peers also resend each slow command to get its answer, and a
     /// rejection would leave the outcome of that command unknown.
-    fn is_retry(&self, name: &str, hashes: PayloadHashes, context: &Context) -> bool {
-        let key = idempotency_key(name, context);
+    fn is_retry(
+        &self,
+        key: Option<&IdempotencyKey>,
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> bool {
         let id = context.message_id;
-        let Some(identity) = CommandIdentity::of(key.as_ref(), id) else { return false };
+        let Some(identity) = CommandIdentity::of(key, id) else { return false };
 
         // Check in the order in which a command moves: waiting, running, recorded. An earlier attempt that moves on
         // between two checks is then still found by the later one.
         self.backlog.contains(&identity)
             || self.in_flight.contains(&identity)
-            || self.node.journal.lookup(id.unwrap_or_default(), key.as_ref(), hashes.exact)
-                != Lookup::New
+            || self.node.journal.lookup(id.unwrap_or_default(), key, hashes.exact) != Lookup::New
     }
 }
 

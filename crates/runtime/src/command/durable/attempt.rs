@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use catga_core::secret_fields::with_blank_passwords;
-use catga_core::{Fault, HandlerScope, Offset, Slot, Source, Tx};
+use catga_core::{CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
 use smallvec::SmallVec;
@@ -138,13 +138,16 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let mut unstarted = Some((&mut *self.run.typed, tx));
         let scope = &mut self.scope;
         let mut slot = pin!(Slot::new());
+        let node = &*path.commands.node;
+        let may_get_tenant = node.has_tenants() && context.tenant.is_none();
+        let mut current = if may_get_tenant { CurrentCall::nested() } else { CurrentCall::NONE };
         let handled = poll_fn(move |cx| {
-            scope.poll(path.name, || match unstarted.take() {
+            let poll = || match unstarted.take() {
                 Some((typed, tx)) => typed.start(context, tx, slot.as_mut(), cx),
                 None => slot.as_mut().poll(cx).expect("a pending handler is in its slot"),
-            })
+            };
+            current.enter(|| scope.poll(path.name, poll))
         });
-        let node = &*path.commands.node;
         let handled = node.supervisor.profiler.timed("command", path.name, handled);
         node.deadlines.by(until, handled).await.map_err(|_| too_late())
     }
@@ -155,7 +158,6 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let context = self.run.context;
         let run = HandlerRun {
             commands: &path.commands,
-            context,
             command: Some(path.name),
             until: Some(self.run.call.until),
             has_succeeded: answer.is_ok(),
@@ -167,7 +169,7 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let mut author = CommandAuthor::new(self, answer);
         let draft = effect::from_tx(&tx, &run, &mut author).await?;
         // No await in between: the last checks of `from_tx` must still hold at the proposal.
-        author.propose(draft)
+        author.propose(draft, tx.context())
     }
 
     /// Ends an attempt whose `result` is not recorded.

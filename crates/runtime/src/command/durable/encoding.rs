@@ -5,6 +5,8 @@
 //! them. So a command with a `Password` is encoded twice: with blank passwords for the hashes, and in full for the
 //! handler.
 
+use std::any::TypeId;
+
 use bytes::Bytes;
 use catga_core::secret_fields::{with_blank_passwords, with_passwords};
 use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
@@ -25,6 +27,9 @@ pub(crate) struct Payload {
     pub(crate) hashes: PayloadHashes,
     /// True if the command has `Private` fields, so its hashes must be keyed with a secret before they are recorded.
     pub(crate) has_private: bool,
+    /// True if the command has a password, and a reply that a retry with another password must not get. Such a reply
+    /// must not be recorded.
+    pub(crate) has_secret_reply: bool,
 }
 
 /// Encodes the command in `message`, and hashes it.
@@ -51,7 +56,10 @@ pub(crate) fn payload<M: Request>(
         *message = Some(read.value);
         bytes = read.bytes;
     }
-    Ok(Payload { bytes, hashes, has_private: fields.has_private })
+    let has_secret_reply = fields.has_password
+        && !M::HAS_PUBLIC_REPLY
+        && TypeId::of::<M::Reply>() != TypeId::of::<()>();
+    Ok(Payload { bytes, hashes, has_private: fields.has_private, has_secret_reply })
 }
 
 /// Checks a call that was answered as a retry, and raises a finding if encoding and decoding changes its command.

@@ -89,7 +89,7 @@ impl<'r, 'a> Router<'r, 'a> {
         };
         router.finish(recorded.is_ok());
         let (offset, outcome) = recorded?;
-        router.run.for_caller(offset, outcome).map(Routed::Here)
+        Ok(Routed::Here(Execution::Recorded(offset, Box::new(outcome))))
     }
 
     fn new(run: &'r mut Run<'a>, mut route: Route) -> Self {

@@ -31,7 +31,6 @@ use super::faults::{
 use super::stream_reader::StreamReader;
 use super::typed_call::{TypedCall, UntypedAnswer};
 use crate::base::telemetry::Stage;
-use crate::command::admission::call_context::check_tenant;
 use crate::command::admission::{AdmittedCommand, CommandLookup};
 
 /// One call of a command, from its admission to its answer.
@@ -84,7 +83,7 @@ impl Run<'_> {
                         // effect.
                         Box::pin(commands.balancer.wait_for_leader(offset)).await;
                     }
-                    return self.for_caller(offset, outcome);
+                    return Ok(Execution::Recorded(offset, Box::new(outcome)));
                 }
                 Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
                 Err(fault) => return Err(Box::pin(self.check_mismatch(fault)).await),
@@ -217,17 +216,7 @@ impl Run<'_> {
 
     /// Reads the answer that is recorded at `offset`.
     pub(super) async fn recorded(&self, offset: Offset) -> Result<Execution, Fault> {
-        self.for_caller(offset, self.path.commands.node.outcome(offset).await?)
-    }
-
-    /// Returns a recorded answer, or fails if the answer was recorded for a tenant other than that of the caller.
-    pub(super) fn for_caller(
-        &self,
-        offset: Offset,
-        outcome: RecordedOutcome,
-    ) -> Result<Execution, Fault> {
-        let node = &self.path.commands.node;
-        check_tenant(node, self.path.name, self.context, outcome.tenant.as_deref())?;
+        let outcome = self.path.commands.node.outcome(offset).await?;
         Ok(Execution::Recorded(offset, Box::new(outcome)))
     }
 

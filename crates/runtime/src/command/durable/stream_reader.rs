@@ -102,6 +102,12 @@ impl StreamReader {
         !self.used().started_from.is_empty()
     }
 
+    /// Waits for the verdicts on the undecided effects from which the attempt started, and keeps its permits.
+    pub(super) async fn wait_for_start_state(&self) {
+        let started_from = self.used().started_from.clone();
+        self.have_counted(started_from).await;
+    }
+
     /// Releases the permits, and waits for the verdicts on the undecided effects from which the attempt started.
     /// Returns true if all have committed, which means that the handler has seen valid state.
     pub(super) async fn confirm_start_state(&self) -> bool {
@@ -244,17 +250,24 @@ impl Source for StreamReader {
         self.streams.cache_state(stream, state);
     }
 
-    fn note_person(&self, id: &str, rust_name: &'static str) {
-        self.streams.note_person(id, rust_name);
+    fn has_tenants(&self) -> bool {
+        self.streams.has_tenants()
+    }
+
+    fn owner<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> BoxFuture<'a, Result<Option<Option<Arc<str>>>, Fault>> {
+        self.streams.owner(stream)
     }
 
     fn check_tenant<'a>(
         &'a self,
         stream: &'a StreamName,
-        tenant: &'a str,
+        tenant: Option<&'a str>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            if self.streams.tenants.admit(stream, Some(tenant)).await?.is_none() {
+            if self.streams.tenants.admit(stream, tenant).await?.is_none() {
                 return Ok(());
             }
 
@@ -276,8 +289,12 @@ impl Source for StreamReader {
         self.streams.admit_hashed(index, value)
     }
 
-    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
-        self.streams.person(id)
+    fn person<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+        tenant: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
+        self.streams.person(id, tenant)
     }
 
     fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {

@@ -216,6 +216,14 @@ fn encode_for_peer(
 
     let message_id = run.call.id;
     let version = versions.of_answer(&run.call);
-    let outcome = RecordedOutcome { message_id, refused, payload, code, version, tenant: None };
+    let outcome = RecordedOutcome {
+        message_id,
+        refused,
+        payload,
+        code,
+        version,
+        principal: None,
+        tenant: None,
+    };
     Ok(EncodedAnswer { outcome, offset, stages: None, build: versions.build(&commands.node) })
 }

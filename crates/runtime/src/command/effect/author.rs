@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Context, Fault, Staged, StreamName, Tx, ViewSet};
+use catga_core::{Fault, Staged, StreamName, Tx, ViewSet};
 
 use crate::command::Commands;
 use crate::command::sends::SendOrigin;
@@ -22,8 +22,6 @@ use crate::command::views::{Decider, Guard, GuardedViews};
 /// The facts about one finished run of a command's handler or of a subscriber.
 pub(crate) struct HandlerRun<'a> {
     pub(crate) commands: &'a Commands,
-    /// The context of the call, or that of the delivered event.
-    pub(crate) context: &'a Context,
     /// The name of the command; `None` for a delivery.
     pub(crate) command: Option<&'static str>,
     /// The deadline of the command; `None` for a delivery.
@@ -55,8 +53,9 @@ pub(crate) trait Author {
     /// Checks `tx` before the rules that read its sends and guards.
     fn admit_tx(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
-    /// True if the handler has loaded the state after an effect that had no verdict yet. A subscriber never does.
-    fn ran_ahead(&self) -> bool;
+    /// Waits for the verdicts on the effects that had none when the handler loaded the state after them. A subscriber
+    /// loads no such state.
+    fn wait_for_start_state(&self) -> impl Future<Output = ()>;
 
     /// Reads what the sends of `tx` need from the journal, above all their cause: the event or command that has led to
     /// them.

@@ -3,10 +3,10 @@
 
 use catga_core::{Fault, Staged, StreamName, Tx};
 
-use super::HandlerRun;
+use super::{Author, HandlerRun};
 use crate::command::commit::Writes;
 use crate::command::faults::too_late;
-use crate::command::sends::names::{Replaced, check_replaced};
+use crate::command::sends::names::{Replaced, check_replaced, give_owners};
 use crate::command::streams::boundaries::check_begun;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
@@ -23,12 +23,30 @@ pub(super) async fn check_begun_in_time(
     }
 }
 
-/// For each waiting send that `tx` replaces, finds the event or command that caused it. Also reports the replacements
-/// that look like mistakes.
-pub(super) async fn find_replaced(run: &HandlerRun<'_>, tx: &Tx, ran_ahead: bool) -> Replaced {
+/// Gives the named sends of `tx` their stored names. For each waiting send that they replace, finds the event or
+/// command that caused it.
+pub(super) async fn find_replaced(
+    run: &HandlerRun<'_>,
+    tx: &Tx,
+    author: &mut impl Author,
+) -> Result<Replaced, Fault> {
+    let node = &run.commands.node;
     // A copy, since the lock of the transaction cannot be held across an await.
-    let sends = tx.staged_sends();
-    check_replaced(&run.commands.node, run.context, &sends, run.command, ran_ahead).await
+    let mut sends = tx.staged_sends();
+    if node.has_tenants() {
+        let conditions = give_owners(node, tx.context(), &mut sends).await?;
+        tx.with_staged(|staged| {
+            staged.sends.clone_from(&sends);
+            staged.conditions.extend(conditions);
+        });
+    }
+
+    if let Ok(replaced) = check_replaced(node, tx.context(), &sends, run.command).await {
+        return Ok(replaced);
+    }
+    // An effect from which the handler has started may have removed the send that is in the way.
+    author.wait_for_start_state().await;
+    check_replaced(node, tx.context(), &sends, run.command).await
 }
 
 /// Tightens the conditions from `tx.require` if needed. Returns true if one of the conditions is on a tag.

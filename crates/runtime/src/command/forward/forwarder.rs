@@ -18,7 +18,6 @@ use super::{
 };
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
-use crate::command::admission::call_context::check_tenant;
 use crate::command::balance::Balancer;
 use crate::command::faults::too_late;
 use crate::command::sends::{CurrentJob, cause_of_call};
@@ -183,7 +182,7 @@ impl Forwarder {
         let balance =
             self.balancer.balance.as_ref().expect("only a balanced node has remote commands");
         let directory = &balance.directory;
-        let CommandParts { name, context, .. } = command;
+        let CommandParts { name, .. } = command;
         let mut leader_call = self.leader_call(call);
         // The peer that gets the next attempt, in place of the round-robin choice.
         let mut preferred = None;
@@ -242,7 +241,6 @@ impl Forwarder {
         let offset = resolution.into_result()?;
         call.set_in_doubt(false);
         let outcome = self.node.outcome(offset).await?;
-        check_tenant(&self.node, name, context, outcome.tenant.as_deref())?;
         Ok(EncodedAnswer { outcome, offset: Some(offset), stages: None, build: 0 })
     }
 

@@ -322,6 +322,7 @@ fn answer(choices: &mut Choices<'_>) -> ForwardResponse {
                 payload: Bytes::copy_from_slice(choices.bytes(90)),
                 version: choices.flip().then(|| answer_version(choices)),
                 code: choices.flip().then(|| choices.text(20).into()),
+                principal: None,
                 tenant: None,
             },
             offset: choices.flip().then(|| Offset(choices.number())),

@@ -126,6 +126,7 @@ impl ForwardResponse {
                     payload: completed.payload,
                     code: completed.code.map(Into::into),
                     version: completed.version.map(Into::into),
+                    principal: None,
                     tenant: None,
                 },
                 build: completed.build,

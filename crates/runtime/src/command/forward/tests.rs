@@ -134,6 +134,7 @@ fn responses_round_trip() {
         payload: Bytes::from_static(b"answer"),
         version: refused.then_some(AnswerVersion { handler: 3, reply_since: 2, caller: 1 }),
         code: refused.then(|| "sold-out".into()),
+        principal: None,
         tenant: None,
     };
     let fields = vec![FieldFault { field: "f".to_owned(), what: "w".to_owned() }];

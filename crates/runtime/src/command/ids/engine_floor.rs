@@ -3,9 +3,8 @@
 //! The leader commits the effect, and the followers wait for it. The leader does not ask what the members support: each
 //! build that may run beside this one supports that version, whatever a stopped member has last reported.
 //!
-//! The same effect records two random values: the journal's *secret*, a key for ids and hashes that callers must not be
-//! able to compute, and for a new journal the *salt* of `saga.id`. So no crash can leave the version active without
-//! them.
+//! The same effect records the journal's *secret*, a random key for ids and hashes that callers must not be able to
+//! compute. So no crash can leave the version active without it.
 
 use std::time::Duration;
 
@@ -13,11 +12,10 @@ use catga_core::{AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, Time
 use catga_engine::{
     Directive, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
 };
-use catga_journal::{Journal, Survives};
+use catga_journal::Journal;
 
 use crate::base::context::NodeContext;
 use crate::command::faults::in_doubt;
-use crate::command::saga_salt::SagaSalt;
 use crate::command::secrets::Secrets;
 
 /// The longest pause between two checks of whether this node leads, and so between two attempts.
@@ -79,10 +77,7 @@ async fn commit(
 ) -> Result<(), Fault> {
     let engine = node.journal.engine();
     let is_new = is_new(&*node.journal).await;
-    let mut writes = secrets.writes().await?;
-    if is_new && !is_in_memory(node) {
-        writes.append(SagaSalt::writes(node));
-    }
+    let writes = secrets.writes().await?;
     // A new journal of a single node has no build to roll back to, and no member to wait for.
     let to = if is_new && node.peers.is_none() {
         engine.supported
@@ -122,14 +117,6 @@ async fn is_new(journal: &dyn Journal) -> bool {
         }
     }
     true
-}
-
-/// A journal in memory gets no salt, since it is new at each start. Each start would draw another salt, and so change
-/// the ids from `saga.id`. A client that repeats its order after a restart would then be charged again, under a second
-/// payment id.
-fn is_in_memory(node: &NodeContext) -> bool {
-    // A Redis server that does not sync also guarantees nothing, but its journal outlasts a restart of the nodes.
-    node.journal.guarantees().survives == Survives::Nothing && node.peers.is_none()
 }
 
 #[cold]

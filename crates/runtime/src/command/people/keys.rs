@@ -13,15 +13,13 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use catga_core::{
-    Fault, FaultCode, NewEvent, Offset, Person, PersonCipher, StagedPerson, is_of_blind_index,
-    person_record,
+    Fault, FaultCode, NewEvent, Offset, Person, PersonCipher, StagedPerson, person_record,
+    split_owner,
 };
 use catga_engine::RecordWrite;
 use prost::Message;
 
 use super::AllShards;
-use super::id_tenants::IdTenants;
-use super::id_types::IdTypes;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::ANY_PERSON;
 
@@ -68,11 +66,8 @@ pub(crate) struct PersonKeys {
     pub(crate) cipher: Option<Arc<dyn PersonCipher>>,
     /// Asks the other shards about a person. It is set only if this node belongs to a shard, before any handler runs.
     pub(crate) shards: OnceLock<Box<dyn AllShards>>,
-    /// Warns if `CustomerId(17)` and `EmployeeId(17)` would share one key.
-    pub(crate) id_types: IdTypes,
-    /// Warns if two tenants use the same person id. `None` if the program declares that an id means the same person in
-    /// all tenants.
-    pub(crate) id_tenants: Option<IdTenants>,
+    /// True if an id means the same person in all tenants.
+    pub(crate) ids_are_global: bool,
 }
 
 impl PersonKeys {
@@ -99,16 +94,7 @@ impl PersonKeys {
     pub(crate) async fn person_to_encrypt(&self, id: &Arc<str>) -> Result<StagedPerson, Fault> {
         let cipher = self.person_cipher()?;
         let (key, recorded) = match self.recorded_person(id).await? {
-            RecordedPerson::Known { key, recorded } => {
-                // Warn if another tenant has used this id first. Skip the key of a blind index, which is stored like a
-                // person's key but is meant to be shared by all tenants.
-                if let Some(tenants) = &self.id_tenants
-                    && !is_of_blind_index(id)
-                {
-                    tenants.note(&self.node, id).await;
-                }
-                (key, Some(recorded))
-            }
+            RecordedPerson::Known { key, recorded } => (key, Some(recorded)),
             RecordedPerson::Unknown => {
                 let key = cipher.create_key(id).map_err(|error| {
                     Fault::internal(format!("cannot create a key for person `{id}`: {error}"))
@@ -118,7 +104,7 @@ impl PersonKeys {
             RecordedPerson::Erased => {
                 let message = format!(
                     "person `{}` was erased, so no more data is recorded; use a new id for new data of this person",
-                    person_record(id).key()
+                    person_record(split_owner(id).0).key()
                 );
                 return Err(Fault::new(FaultCode::PersonErased, message));
             }
@@ -158,9 +144,18 @@ pub(crate) fn people_added(people: &[StagedPerson]) -> (Vec<NewEvent>, Vec<Recor
 /// The record of the person is emptied and not deleted, so that the person gets no new key. The record of the
 /// pseudo-person [`ANY_PERSON`], to whom all error texts belong, is written too. That erases all error texts stored so
 /// far, since any of them may quote the person.
-pub(crate) fn person_erased(id: &str, reason: &str) -> (NewEvent, Vec<RecordWrite>) {
-    let payload =
-        serde_json::json!({ "person": person_record(id).key(), "reason": reason }).to_string();
+pub(crate) fn person_erased(
+    id: &str,
+    tenant: Option<&str>,
+    reason: &str,
+) -> (NewEvent, Vec<RecordWrite>) {
+    let (plain_id, _) = split_owner(id);
+    let mut payload =
+        serde_json::json!({ "person": person_record(plain_id).key(), "reason": reason });
+    if let Some(tenant) = tenant {
+        payload["tenant"] = tenant.into();
+    }
+    let payload = payload.to_string();
     let name = if id.starts_with(FAILED_MESSAGE_PREFIX) { MESSAGE_ERASED } else { ERASED };
     let event = person_event(id, name, payload.into());
     let records = vec![key_record(id, Bytes::new()), key_record(ANY_PERSON, Bytes::new())];

@@ -116,17 +116,32 @@ impl Source for Streams {
         self.aggregates.insert(stream, state);
     }
 
-    fn note_person(&self, id: &str, rust_name: &'static str) {
-        self.people.id_types.note(&self.people.node, id, rust_name);
+    fn has_tenants(&self) -> bool {
+        self.node.has_tenants()
+    }
+
+    fn owner<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> BoxFuture<'a, Result<Option<Option<Arc<str>>>, Fault>> {
+        Box::pin(async move {
+            if let Some(owner) = self.tenants.owner(stream).await? {
+                return Ok(Some(owner));
+            }
+            // No condition guards this read, so an absent stream must not be one that this node still lacks.
+            self.node.confirmed_head(self.node.limits.deadline).await?;
+            self.node.copied.check_own(stream)?;
+            self.tenants.owner(stream).await
+        })
     }
 
     fn check_tenant<'a>(
         &'a self,
         stream: &'a StreamName,
-        tenant: &'a str,
+        tenant: Option<&'a str>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let is_absent = self.tenants.admit(stream, Some(tenant)).await?.is_some();
+            let is_absent = self.tenants.admit(stream, tenant).await?.is_some();
             if !is_absent {
                 return Ok(());
             }
@@ -148,8 +163,14 @@ impl Source for Streams {
         self.node.copied.of_shard.as_ref().map_or(Ok(()), |rule| rule.admit_hashed(index, value))
     }
 
-    fn person<'a>(&'a self, id: &'a Arc<str>) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
-        Box::pin(self.people.person_to_encrypt(id))
+    fn person<'a>(
+        &'a self,
+        id: &'a Arc<str>,
+        tenant: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
+        Box::pin(async move {
+            self.people.person_to_encrypt(&self.person_to_use(id, tenant).await?).await
+        })
     }
 
     fn lease<'a>(&'a self, name: &'a str, token: u64) -> BoxFuture<'a, Result<Condition, Fault>> {

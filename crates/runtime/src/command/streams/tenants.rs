@@ -1,53 +1,47 @@
 //! Checks that a call uses only the streams of its own tenant.
 //!
-//! A stream belongs to its *owner*: the tenant that recorded its first event. If the program has called
-//! `separate_tenants`, a call of another tenant is refused. Otherwise that call goes on, and the node raises a finding.
-//!
-//! The owner is read from the first event of the stream. So all nodes agree on it, and the rule also holds for the
-//! streams from before the program called `separate_tenants`. When retention forgets that event, this file stores the
-//! owner in a record if necessary.
+//! A stream belongs to its *owner*: the tenant that recorded its first event. So all nodes agree on it, also for the
+//! streams from before the program declared its tenants. A record has the owner if the stream began without one and was
+//! [assigned](assignment), or if retention has forgotten its first event.
 
-use std::collections::BTreeSet;
+use std::borrow::Cow;
 use std::hash::{BuildHasherDefault, DefaultHasher};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Condition, EventMeta, Fault, Offset, StreamName, Tx};
+use catga_core::{
+    Condition, EventMeta, Fault, Offset, RecordedEvent, StreamName, Tx, check_owner, needs_tenant,
+};
 use catga_journal::KeptFrom;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use crate::base::context::NodeContext;
+use crate::base::dead_letter::own_event;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::commit::Writes;
-use crate::{Finding, FindingCode};
 
 /// The owners of at most this many streams are cached. The cache exists because finding the first event of a long
 /// stream is slow.
 const STREAMS_MAX: usize = 65_536;
 
-/// The key prefix of the records that preserve the owners of streams.
+/// The key prefix of the records that have the owners of streams.
 pub(crate) const OWNER_PREFIX: &str = "catga.agenda/tenant/";
 
-/// The tenant that began a stream; `None` if the call that began it had no tenant.
-type Owner = Option<Arc<str>>;
+/// The event that gives a stream an owner. The name of that stream follows [`ASSIGNED_PREFIX`] in the event's own.
+const ASSIGNED: &str = "catga.tenant.assigned";
+const ASSIGNED_PREFIX: &str = "catga.tenant/";
 
-/// What the program has declared about its tenants.
-#[derive(Debug, Default)]
-pub(crate) struct TenantRules {
-    /// True if a call to the stream of another tenant is refused, and not only reported.
-    pub(crate) are_separate: bool,
-    /// The categories of streams that all tenants may use, spelt as in the stored names of streams.
-    pub(crate) shared: BTreeSet<String>,
-}
+/// The tenant of a stream; `None` if it has none.
+type Owner = Option<Arc<str>>;
 
 /// Compares the tenants of calls with the owners of streams.
 #[derive(Debug)]
 pub(crate) struct StreamTenants {
     node: Arc<NodeContext>,
-    /// Set before the node serves.
-    pub(crate) rules: OnceLock<TenantRules>,
-    /// The owners of recently used streams. The hasher has no random seed, since simulations must be deterministic.
-    owners: Cache<StreamName, Owner, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
+    /// The owners of recently used streams. A stream without an owner is not cached, since it may get one. The hasher
+    /// has no random seed, since simulations must be deterministic.
+    owners: Cache<StreamName, Arc<str>, UnitWeighter, BuildHasherDefault<DefaultHasher>>,
 }
 
 impl StreamTenants {
@@ -55,83 +49,103 @@ impl StreamTenants {
         let hasher = BuildHasherDefault::default();
         let lifecycle = DefaultLifecycle::default();
         let owners = Cache::with(STREAMS_MAX, STREAMS_MAX as u64, UnitWeighter, hasher, lifecycle);
-        Self { node, rules: OnceLock::new(), owners }
+        Self { node, owners }
     }
 
-    /// Checks that `tenant` may use `stream`.
+    /// Checks that a call of `tenant` may use `stream`.
     ///
-    /// If tenants are separate and the stream has no events yet, another tenant may still begin it. This function then
-    /// returns a condition for the caller's effect: that the stream is still absent.
-    ///
-    /// # Errors
-    /// Only if tenants are separate: `denied` if the stream belongs to another tenant, or the fault of a failed read.
+    /// If the stream has no events yet, another tenant may still begin it. This function then returns a condition for
+    /// the caller's effect: that the stream is still absent.
     pub(crate) async fn admit(
         &self,
         stream: &StreamName,
         tenant: Option<&str>,
     ) -> Result<Option<Condition>, Fault> {
-        let Some(tenant) = tenant else { return Ok(None) };
-        let Some(rules) = self.rules.get() else { return Ok(None) };
-        let category = stream.category();
-        if is_built_in(stream) || rules.shared.contains(category) {
+        self.node.check_tenant(tenant)?;
+        if !self.are_separate() || !self.separates(stream.category()) {
             return Ok(None);
         }
-
-        match self.owner(stream).await {
-            // Another tenant began the stream.
-            Ok(Some(Some(owner))) if *owner != *tenant => {
-                if rules.are_separate {
-                    return Err(Fault::denied(format!(
-                        "this `{category}` belongs to another tenant"
-                    )));
-                }
-                self.node.findings.warn(shared_stream_finding(category));
-                Ok(None)
+        match (self.owner(stream).await?, tenant) {
+            (Some(owner), _) => {
+                check_owner(stream.category(), owner.as_deref(), tenant).map(|()| None)
             }
-            Ok(None) if rules.are_separate => {
-                Ok(Some(Condition::StreamAbsent { stream: stream.clone() }))
-            }
-            Err(fault) if rules.are_separate => Err(fault),
-            // The stream belongs to this tenant or to no tenant, or the program does not separate tenants.
-            _ => Ok(None),
+            (None, Some(_)) => Ok(Some(Condition::StreamAbsent { stream: stream.clone() })),
+            (None, None) => Err(needs_tenant(stream.category())),
         }
     }
 
-    /// Checks the streams to which `tx` appends without having loaded them, and adds the resulting conditions to `tx`.
-    pub(crate) async fn admit_appends(&self, tx: &Tx) -> Result<(), Fault> {
+    /// Checks the streams that `tx` writes without having loaded them, and adds the resulting conditions to `tx`.
+    pub(crate) async fn admit_writes(&self, tx: &Tx) -> Result<(), Fault> {
         let tenant = tx.context().tenant.as_deref();
-        if tenant.is_none() {
-            return Ok(());
-        }
-        for stream in tx.with_staged(|staged| staged.appended_streams()) {
+        let streams = tx.with_staged(|staged| match tenant {
+            Some(_) => staged.appended_streams(),
+            // A call without a tenant may not begin a stream either, which it has loaded and found absent.
+            None => staged.events.iter().map(|event| event.stream.clone()).collect(),
+        });
+        for stream in streams {
             let still_absent = self.admit(&stream, tenant).await?;
             tx.with_staged(|staged| staged.conditions.extend(still_absent));
         }
         Ok(())
     }
 
-    /// Checks that `tenant` may read `event`.
+    pub(crate) async fn admit_read(
+        &self,
+        stream: &StreamName,
+        scope: &TenantScope,
+    ) -> Result<(), Fault> {
+        match scope {
+            TenantScope::Of(tenant) => self.admit(stream, tenant.as_deref()).await.map(drop),
+            TenantScope::All => Ok(()),
+        }
+    }
+
+    /// Checks that a read of several streams says for whom it is made.
+    pub(crate) fn admit_listing(&self, scope: &TenantScope) -> Result<(), Fault> {
+        match scope {
+            TenantScope::Of(None) if self.are_separate() => Err(Fault::denied(
+                "the program has tenants, and this read has none; add `.of_tenant(…)` or `.all_tenants()` to it, or \
+                 give a spawned task the `Context::current()` of its handler",
+            )),
+            scope => self.node.check_tenant(scope.tenant()),
+        }
+    }
+
+    /// Checks that a read within `scope` may have `event`.
     pub(crate) async fn admit_event(
         &self,
         event: &EventMeta,
-        tenant: Option<&str>,
+        scope: &TenantScope,
     ) -> Result<(), Fault> {
-        let is_foreign = match (tenant, event.tenant.as_deref()) {
-            (Some(reader), Some(writer)) => reader != writer,
-            _ => false,
-        };
         // Catga's own streams, such as those of sagas, have no owner. But each of their events may hold the data of the
-        // tenant that recorded it.
-        if is_foreign && self.are_separate() && is_built_in(&event.stream) {
-            return Err(Fault::denied("the event belongs to another tenant"));
+        // call that recorded it.
+        if let TenantScope::Of(tenant) = scope
+            && self.are_separate()
+            && is_built_in(event.stream.category())
+            && event.tenant != *tenant
+        {
+            return Err(Fault::denied("the event was not recorded for the tenant of the call"));
         }
-        self.admit(&event.stream, tenant).await.map(drop)
+        self.admit_read(&event.stream, scope).await
+    }
+
+    /// Gives `event` the owner of its stream as its tenant, if it was recorded without one.
+    pub(crate) async fn with_owner<'e>(
+        &self,
+        event: &'e RecordedEvent,
+    ) -> Result<Cow<'e, RecordedEvent>, Fault> {
+        let mut event = Cow::Borrowed(event);
+        if event.meta.tenant.is_none() && self.separates(event.meta.stream.category()) {
+            let owner = Box::pin(self.owner(&event.meta.stream)).await?;
+            event.to_mut().meta.tenant = owner.flatten();
+        }
+        Ok(event)
     }
 
     /// Preserves the owner of `stream` when the events before `kept` are forgotten.
     ///
-    /// The owner is then read from the first kept event, which usually has the same tenant. If it does not, for example
-    /// because a schedule has recorded it, this adds a record with the owner to `writes`.
+    /// The owner is then read from the first kept event, which usually has the same tenant. If it does not, this adds a
+    /// record with the owner to `writes`.
     pub(crate) async fn keep_owner(
         &self,
         stream: &StreamName,
@@ -142,8 +156,8 @@ impl StreamTenants {
         let (owner, page) = match (self.owner(stream).await, page) {
             (Ok(owner), Ok(page)) => (owner, page),
             (Err(fault), _) | (_, Err(fault)) if self.are_separate() => return Err(fault),
-            // Ignore a failed read if the program does not separate tenants. Damage in the events that are about to be
-            // forgotten must not stop retention.
+            // Ignore a failed read if the program has no tenants. Damage in the events that are about to be forgotten
+            // must not stop retention.
             _ => return Ok(()),
         };
 
@@ -157,53 +171,64 @@ impl StreamTenants {
         Ok(())
     }
 
-    /// True if a tenant may not read the streams of `category` that another tenant began. The category is spelt as in the
-    /// names of streams.
+    /// True if the streams of `category` belong to tenants. The category is spelt as in the names of streams.
     pub(crate) fn separates(&self, category: &str) -> bool {
-        self.rules.get().is_some_and(|rules| rules.are_separate && !rules.shared.contains(category))
+        let Some(rules) = self.node.tenant_rules.get() else { return false };
+        rules.are_separate && !is_built_in(category) && !rules.shared.contains(category)
     }
 
-    fn are_separate(&self) -> bool {
-        self.rules.get().is_some_and(|rules| rules.are_separate)
+    #[inline]
+    pub(crate) fn are_separate(&self) -> bool {
+        self.node.has_tenants()
     }
 
     /// Finds the owner of `stream`; `None` if this node has no event of the stream.
     pub(crate) async fn owner(&self, stream: &StreamName) -> Result<Option<Owner>, Fault> {
         if let Some(owner) = self.owners.get(stream) {
-            return Ok(Some(owner));
+            return Ok(Some(Some(owner)));
         }
 
         let page = self.node.journal.stream_page(stream, Offset::ZERO, 1).await?;
         let Some(first) = page.events.first() else { return Ok(None) };
         let mut owner = first.meta.tenant.clone();
-        // If earlier events are forgotten, this event's tenant may not be the owner. `keep_owner` has then stored the
-        // owner in a record.
-        if first.meta.version > 1
+        if (first.meta.version > 1 || owner.is_none())
             && let Some(record) = self.node.journal.record(&owner_key(stream)).await?
         {
             let name = String::from_utf8_lossy(&record.value);
             owner = (!name.is_empty()).then(|| name.into());
         }
-        self.owners.insert(stream.clone(), owner.clone());
+        if let Some(owner) = &owner {
+            self.owners.insert(stream.clone(), Arc::clone(owner));
+        }
         Ok(Some(owner))
     }
 }
 
-/// True for Catga's own streams: those of unique values, people and sagas. These features have their own rules.
-fn is_built_in(stream: &StreamName) -> bool {
-    stream.as_str().starts_with("catga.")
+/// The writes that give `stream`, which exists and has no owner, to `tenant`. They conflict if it has got an owner
+/// meanwhile.
+pub(crate) fn assignment(stream: &StreamName, tenant: &str) -> Writes {
+    let own_stream = StreamName::from_stored([ASSIGNED_PREFIX, stream.as_str()].concat());
+    let payload = serde_json::json!({ "stream": stream.as_str(), "tenant": tenant }).to_string();
+
+    let mut writes = Writes::default();
+    writes.conditions.push(Condition::StreamAbsent { stream: own_stream.clone() });
+    writes.events.push(own_event(own_stream, ASSIGNED, payload.into()));
+    writes.put(owner_key(stream), Bytes::copy_from_slice(tenant.as_bytes()));
+    writes
 }
 
-/// The key of the record that preserves the owner of `stream`. The record has the name of the tenant, or is empty if
-/// the stream belongs to no tenant.
+/// The stream to which `event` has given an owner, if it is such an event.
+pub(crate) fn assigned_stream(event: &RecordedEvent) -> Option<StreamName> {
+    event.meta.stream.as_str().strip_prefix(ASSIGNED_PREFIX).map(StreamName::from_stored)
+}
+
+/// True for Catga's own streams: those of unique values, people and sagas. These features have their own rules.
+pub(crate) fn is_built_in(category: &str) -> bool {
+    category.starts_with("catga.")
+}
+
+/// The key of the record with the owner of `stream`. The record has the name of the tenant, or is empty if the stream
+/// belongs to no tenant.
 fn owner_key(stream: &StreamName) -> StreamName {
     StreamName::from_stored([OWNER_PREFIX, stream.as_str()].concat())
-}
-
-fn shared_stream_finding(category: &str) -> Finding {
-    let message = format!(
-        "a tenant has used a stream of `{category}` that another tenant began; put the tenant into its key and call \
-         `.separate_tenants()` on the builder, or declare the aggregate with `.shared_by_tenants::<…>()`"
-    );
-    FindingCode::StreamShared.finding(message).with("category", category)
 }

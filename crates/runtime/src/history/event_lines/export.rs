@@ -76,6 +76,17 @@ impl EventExport {
         Self { decrypts: true, ..self }
     }
 
+    /// Exports the events of all tenants. With [tenants](crate::Builder::separate_tenants), an export outside the call
+    /// of a tenant needs this or [`of_tenant`](Self::of_tenant).
+    pub fn all_tenants(self) -> Self {
+        Self { events: self.events.all_tenants(), ..self }
+    }
+
+    /// Exports the events that `tenant` may read.
+    pub fn of_tenant(self, tenant: &str) -> Self {
+        Self { events: self.events.of_tenant(tenant), ..self }
+    }
+
     /// Returns the lines of up to 1,000 further events, each with its line feed. Returns `None` at the end.
     ///
     /// # Errors
@@ -197,6 +208,12 @@ impl EventExport {
         };
 
         let meta = &event.meta;
+        // An import finds the owner of a stream in its lines, since assignments are not exported.
+        let tenants = &self.node.0.commands.streams.tenants;
+        let mut tenant = meta.tenant.clone();
+        if tenant.is_none() && tenants.separates(meta.stream.category()) {
+            tenant = tenants.owner(&meta.stream).await?.flatten();
+        }
         Ok(Line {
             name: event_type.name.to_owned(),
             schema: Some(event_type.version),
@@ -204,7 +221,7 @@ impl EventExport {
             at: meta.at.to_string().into(),
             data,
             boundary: None,
-            tenant: meta.tenant.as_deref().map(str::to_owned),
+            tenant: tenant.as_deref().map(str::to_owned),
             principal: meta.principal.as_deref().map(str::to_owned),
             correlation: meta.correlation.as_deref().map(str::to_owned),
         })

@@ -116,7 +116,8 @@ impl Kind {
     );
     pub(crate) const TENANTS: Self = Self::notice(
         "tenants-of-streams",
-        "their first events are forgotten, so each then belongs to the tenant of its first exported event, or to all",
+        "they have no owner and their first events are forgotten, so each then belongs to the tenant of its first \
+         exported event",
     );
     pub(crate) const ERASED_PEOPLE: Self = Self::notice(
         "erased-people",

@@ -10,11 +10,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Decryption, Fault, Person, PersonalForm, add_shard_mark, person_record};
+use catga_core::{
+    Decryption, Fault, Person, PersonalForm, add_shard_mark, owned_name, person_record, split_owner,
+};
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
-use super::line::json_error_text;
+use super::line::{Line, json_error_text};
+use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{PersonKeys, RecordedPerson, people_added, person_erased};
 
@@ -60,16 +63,18 @@ pub(super) fn visit_values(json: &mut Value, found: &mut dyn FnMut(&str, &mut Va
 }
 
 impl BatchPeople {
-    /// Returns `data` with its personal values encrypted, and a [`Decryption`] with the keys of their people. Adds the
+    /// Returns the `data` of `line`, encrypted, and a [`Decryption`] with the keys of their people. Adds the
     /// events and records of new people to `writes`.
     ///
     /// `data` is returned unchanged if it has no personal values, or if the node has no cipher for personal data.
     pub(super) async fn encrypt(
         &mut self,
-        keys: &PersonKeys,
-        data: &RawValue,
+        commands: &Commands,
+        line: &Line,
         writes: &mut Writes,
     ) -> Result<(Box<RawValue>, Decryption), Fault> {
+        let keys = &commands.people;
+        let data = &*line.data;
         let invalid = |error| Fault::invalid(json_error_text(&error));
         let mut people = Decryption::in_form(PersonalForm::Encrypted);
         let Some(cipher) = &keys.cipher else { return Ok((data.to_owned(), people)) };
@@ -85,7 +90,10 @@ impl BatchPeople {
             return Ok((data.to_owned(), people));
         }
 
-        for Mention { id, is_erased } in mentions {
+        let mut stored_ids = BTreeMap::new();
+        for Mention { id: written, is_erased } in mentions {
+            let id = self.stored_id(commands, &written, line.tenant.as_deref()).await?;
+            stored_ids.insert(written, id.clone());
             let person = match self.0.get(&id) {
                 Some(known) => known.clone(),
                 None => find_or_add(keys, &id, is_erased, writes).await?,
@@ -100,7 +108,8 @@ impl BatchPeople {
 
         let own_shard = keys.shards.get().map_or(0, |shards| shards.own());
         let mut result = Ok(());
-        visit_values(&mut json, &mut |id, value| {
+        visit_values(&mut json, &mut |written, value| {
+            let id: &str = &stored_ids[written];
             let encrypted = match self.0.get(id).and_then(Option::as_ref) {
                 Some(person) => cipher.encrypt(id, person.key(), &plain_bytes(&value["plain"])),
                 // The value of an erased person is dropped. Its mark lets other shards ask this one for that person.
@@ -116,6 +125,27 @@ impl BatchPeople {
         let encrypted_data = to_raw_value(&json).map_err(invalid)?;
         result?;
         Ok((encrypted_data, people))
+    }
+
+    /// The id under which the person `id` in a line of `tenant` is stored. Each tenant gets a person of its own,
+    /// unless one has the plain id already and belongs to no other tenant.
+    async fn stored_id(
+        &self,
+        commands: &Commands,
+        id: &Arc<str>,
+        tenant: Option<&str>,
+    ) -> Result<Arc<str>, Fault> {
+        let tenants = &commands.streams.tenants;
+        let has_owners = tenants.are_separate() && !commands.people.ids_are_global;
+        let Some(tenant) = tenant else { return Ok(id.clone()) };
+        if !has_owners || id.trim().is_empty() || split_owner(id).1.is_some() {
+            return Ok(id.clone());
+        }
+        let keeps_plain_id = match tenants.owner(&person_record(id)).await? {
+            Some(owner) => owner.is_none_or(|owner| *owner == *tenant),
+            None => self.0.contains_key(id),
+        };
+        Ok(if keeps_plain_id { id.clone() } else { owned_name(id, tenant).into() })
     }
 }
 
@@ -136,7 +166,8 @@ async fn find_or_add(
     match keys.recorded_person(id).await? {
         RecordedPerson::Erased => Ok(None),
         RecordedPerson::Unknown if is_erased => {
-            let (event, records) = person_erased(id, "erased before the import");
+            let (event, records) =
+                person_erased(id, split_owner(id).1.as_deref(), "erased before the import");
             add_new_person(
                 id,
                 Writes { events: vec![event], records, conditions: Vec::new() },

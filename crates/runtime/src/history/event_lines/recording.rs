@@ -50,8 +50,8 @@ struct StreamHead {
     /// The version of the stream's last event, or 0 if it has none.
     version: u64,
     has_ended: bool,
-    /// The tenant of the first line of the batch that belongs to this stream.
-    first_tenant: Option<String>,
+    /// The tenant that owns the stream. The first line of a new stream decides it.
+    owner: Option<Arc<str>>,
 }
 
 /// The parts of the effect that records one line.
@@ -176,13 +176,13 @@ impl Staging<'_> {
 
     /// Checks `line`, and builds the parts of its effect.
     async fn stage(&mut self, line: &Line) -> Result<StagedLine, Fault> {
-        let Commands { node, people: keys, gate, .. } = self.commands;
+        let Commands { node, gate, .. } = self.commands;
         // No default zone is needed, since the importer has converted the time to RFC 3339.
         let at = line.time(None).map_err(Fault::invalid)?;
 
         let mut writes = Writes::default();
         let event_type = self.types.of_line(line)?;
-        let (json, people) = self.people.encrypt(keys, &line.data, &mut writes).await?;
+        let (json, people) = self.people.encrypt(self.commands, line, &mut writes).await?;
         let mut event = event_type.read(line, json, people)?;
 
         if line.stream.as_ref().is_some_and(|stream| stream != event.stream.as_str()) {
@@ -262,10 +262,11 @@ impl Staging<'_> {
                 let version = last.as_ref().map_or(0, |event| event.meta.version);
                 // A command may have written since the check of the whole batch.
                 own_streams::check(self.versions, stream, version)?;
+                let owner = self.commands.streams.tenants.owner(stream).await?;
                 StreamHead {
                     version,
                     has_ended: last.is_some_and(|event| event.boundary() == Some(Boundary::End)),
-                    first_tenant: line.tenant.clone(),
+                    owner: owner.unwrap_or_else(|| line.tenant.as_deref().map(Arc::from)),
                 }
             }
         };
@@ -274,12 +275,12 @@ impl Staging<'_> {
         if tenant.is_some_and(|tenant| tenant.trim().is_empty()) {
             return Err(Fault::invalid("its tenant is blank"));
         }
-        // A stream belongs to the tenant that began it. `admit` checks that, but sees only the journal, and not the
-        // earlier lines of this batch. It returns `Some` if tenants are separate and the journal lacks the stream. The
-        // stream's first line in this batch then decides the owner, so this line must have the same tenant.
-        let gets_owner = self.commands.streams.tenants.admit(stream, tenant).await?.is_some();
-        if gets_owner && head.first_tenant.is_some() && head.first_tenant != line.tenant {
-            return Err(Fault::denied("an earlier line has begun its stream for another tenant"));
+        // Unlike a call, a line may lack a tenant, and its stream an owner: a history may be older than its tenants.
+        if let (Some(owner), Some(tenant)) = (head.owner.as_deref(), tenant)
+            && owner != tenant
+            && self.commands.streams.tenants.separates(stream.category())
+        {
+            return Err(Fault::denied("its stream belongs to another tenant"));
         }
 
         if head.has_ended { Err(Fault::stream_ended(stream)) } else { Ok(head) }

@@ -38,6 +38,9 @@ impl Events {
     pub(super) async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
         let node = self.context();
         let tenants = &self.node.commands().streams.tenants;
+        if self.selection.stream.is_none() {
+            tenants.admit_listing(&self.scope)?;
+        }
         let limit = limit.clamp(1, PAGE_EVENTS);
 
         let mut range = self.range()?;
@@ -73,7 +76,7 @@ impl Events {
             next = next.moved_to(&scan);
 
             for event in scanned.into_iter().filter(|event| self.selects(event, self.after)) {
-                match tenants.admit_event(&event.meta, self.tenant.as_deref()).await {
+                match tenants.admit_event(&event.meta, &self.scope).await {
                     Ok(()) => {}
                     // The event belongs to another tenant. A read across streams skips it, while a read of that one
                     // stream fails.

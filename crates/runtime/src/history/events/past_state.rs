@@ -9,14 +9,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Context, EventMeta, Fault, FaultCode, FoldError, Offset,
-    Position, RecordedEvent, StreamName, Timestamp, panic_message,
+    Aggregate, Boundary, CallSite, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
+    RecordedEvent, StreamName, Timestamp, panic_message,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 
 use crate::FindingCode;
 use crate::base::context::check_incarnation;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 
 /// The number of events per read.
@@ -39,9 +40,8 @@ pub struct StateHistory<A> {
 struct StreamHistory {
     node: Arc<dyn Running>,
     stream: StreamName,
-    /// The tenant of the call that has created the [`StateHistory`]. If it is `None`, the streams of all tenants can be
-    /// read.
-    tenant: Option<Arc<str>>,
+    /// By default the tenant of the call that has created the [`StateHistory`].
+    scope: TenantScope,
 }
 
 /// Folds the next event into a state that the caller keeps.
@@ -156,13 +156,19 @@ pub enum StateError {
 
 impl<A: Aggregate> StateHistory<A> {
     pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
-        let history = StreamHistory { node, stream, tenant: Context::current().tenant };
+        let history = StreamHistory { node, stream, scope: TenantScope::current() };
         Self { history, aggregate: PhantomData }
     }
 
     /// Reads the stream even if it belongs to [another tenant](crate::Builder::separate_tenants).
     pub fn all_tenants(mut self) -> Self {
-        self.history.tenant = None;
+        self.history.scope = TenantScope::All;
+        self
+    }
+
+    /// Reads the stream for `tenant`, in place of the tenant of the current call.
+    pub fn of_tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
+        self.history.scope = TenantScope::Of(Some(tenant.into()));
         self
     }
 
@@ -224,7 +230,7 @@ impl StreamHistory {
         let Some(newest) = last_page.events.into_iter().next() else {
             return Err(StateError::NoStream { stream: stream.clone() });
         };
-        commands.streams.tenants.admit(stream, self.tenant.as_deref()).await?;
+        commands.streams.tenants.admit_read(stream, &self.scope).await?;
 
         let last = newest.meta.version;
         if let At::Version(version) = at

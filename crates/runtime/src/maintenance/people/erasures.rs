@@ -17,7 +17,8 @@ use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
 
 use crate::FindingCode;
 use crate::command::Commands;
-use crate::command::people::keys::{RecordedPerson, person_erased};
+use crate::command::people::erase_stored;
+use crate::command::people::keys::RecordedPerson;
 
 /// The finding `erasure-missed` names at most this many people.
 const NAMED_MAX: usize = 100;
@@ -79,8 +80,7 @@ pub(crate) async fn erase_again(
     let mut count = 0;
     for id in list.ids() {
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
-            let (event, records) = person_erased(id, "erased again after a restore");
-            commands.append_with_records(event, records).await?;
+            erase_stored(commands, id, "erased again after a restore").await?;
             count += 1;
         }
     }

@@ -18,12 +18,11 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         &self.backend
     }
 
-    /// Keeps each tenant out of the streams that other tenants have created. A call that reads or writes such a stream
-    /// fails with the fault `denied`. Without this option, the call succeeds, and the node reports the finding
-    /// `stream-shared`.
+    /// Declares that the program has tenants. Without this, a call with a tenant is refused.
     ///
-    /// A call without a tenant may use all streams, and all tenants may use the streams that such a call creates. A
-    /// tenant's [lists](crate::List) have only its own streams. Projections and tables are not separated.
+    /// Each stream, job name, idempotency key, saga and person then belongs to a tenant, and a [list](crate::List) has
+    /// only the streams of its tenant. A call that uses the stream of another tenant fails with `denied`. So does a
+    /// call without a tenant, until it says for whom it acts. Projections and tables are not separated.
     #[must_use]
     pub fn separate_tenants(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.tenants.are_separate = true));

@@ -180,7 +180,11 @@ impl UntypedBuilder {
         }
         assembly.add_exports(options.exports);
         for schedule in options.schedules {
-            match schedule.check(&assembly.catalog, &assembly.schedules) {
+            match schedule.check(
+                &assembly.catalog,
+                assembly.wiring.tenants.are_separate,
+                &assembly.schedules,
+            ) {
                 Ok(schedule) => assembly.schedules.push(schedule),
                 Err(fault) => assembly.wiring.faults.push(fault),
             }

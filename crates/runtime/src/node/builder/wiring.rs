@@ -17,9 +17,9 @@ use catga_journal::Watermark;
 
 use crate::base::late::Late;
 use crate::base::message_type::MessageType;
+use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, NameCollisions};
-use crate::command::streams::tenants::TenantRules;
 use crate::command::views::{DeclaredTags, ViewReach, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, Query, ReadLevel};
+use catga_core::{Answer, Context, HandlerScope, Query, ReadLevel};
 
 use crate::CallOptions;
 use crate::node::NodeInner;
@@ -57,7 +57,7 @@ impl<M: Query> Future for Asking<'_, M> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        this.call.poll_at(cx, this.level)
+        HandlerScope::poll_query(|| this.call.poll_at(cx, this.level))
     }
 }
 

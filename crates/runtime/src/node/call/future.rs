@@ -144,6 +144,11 @@ impl<M: Request> Future for CallFuture<'_, M> {
             }
             Some(message) => {
                 let envelope = inherit(this.envelope.take());
+                if let Err(fault) =
+                    this.node.context.check_tenant(envelope.context.tenant.as_deref())
+                {
+                    return Poll::Ready(Err(Failure::Fault(fault)));
+                }
                 *this.current = current_call(this.node, &envelope.context);
                 this.current.enter(|| this.node.start(message, Some(envelope), this.slot, cx))
             }

@@ -21,7 +21,8 @@ pub trait CallOptions: Sized {
 
     /// Sets the idempotency key: a later call of the same command with the same key gets the first answer.
     ///
-    /// A query, or a command without a `Tx`, records nothing and runs again. Its layers can read the key.
+    /// A query, or a command without a `Tx`, records nothing and runs again. Such a command can pass
+    /// [its key](Context::key) on.
     #[must_use]
     fn key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.context_mut().key = Some(key.into());
@@ -69,8 +70,8 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets the tenant. The tenant is not part of the scope of the [`key`](Self::key), so a principal must not reuse a
-    /// key in another tenant.
+    /// Sets the [tenant](crate::Builder::separate_tenants) for which the call acts. Each tenant has its own
+    /// [keys](Self::key).
     #[must_use]
     fn tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
         self.context_mut().tenant = Some(tenant.into());
@@ -119,7 +120,7 @@ pub trait CallOptions: Sized {
 
 /// Replaces `current` by `new`, but keeps the options that belong to this one call.
 pub(super) fn replace_context(current: &mut Context, new: Context) {
-    let former = std::mem::replace(current, new);
+    let former = std::mem::replace(current, new.without_key_of_handler());
     current.message_id = current.message_id.or(former.message_id);
     current.key = current.key.take().or(former.key);
     current.key_retention = current.key_retention.or(former.key_retention);

@@ -109,7 +109,7 @@ impl Assembly {
     /// that the services call) to the node. Returns the metrics of the node.
     fn connect(&mut self, commands: &Commands, now: Offset) -> Arc<Metrics> {
         let context = &commands.node;
-        commands.streams.tenants.rules.get_or_init(|| take(&mut self.wiring.tenants));
+        context.tenant_rules.get_or_init(|| take(&mut self.wiring.tenants));
         commands.releases.start(take(&mut self.wiring.name_collisions), now);
         self.wiring.views.link(&self.views);
 

@@ -80,6 +80,7 @@ impl Starting {
         let deadlines = Deadlines::new(host.clone());
         self.tasks.push(host.spawn("deadlines", Box::pin(deadlines.clone().watch())));
         Arc::new(NodeContext {
+            tenant_rules: Default::default(),
             tracer: NodeTracer::current(host, &self.name).inspect(|_| journal.time_entries()),
             name: self.name.clone(),
             host: host.clone(),

@@ -268,6 +268,7 @@ impl Run {
                     context: saga.history.began.context.clone(),
                     digest: request.digest,
                     parent: Some(saga.id.job().to_owned()),
+                    id_key: saga.history.began.id_key,
                     id_salt: saga.history.began.id_salt,
                     id_shard: saga.history.began.id_shard,
                     ..inherited

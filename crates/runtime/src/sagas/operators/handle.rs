@@ -3,8 +3,11 @@
 //! This file selects a saga, reads its status and cancels it. It also has [`SagaHandle::change`], which commits every
 //! cancel and repair. The other files of this folder add further methods to both types.
 
+use std::sync::Arc;
+
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 use catga_host::BoxFuture;
+use catga_journal::Journal;
 
 use super::search::ITEMS_MAX;
 use crate::Listing;
@@ -46,6 +49,9 @@ pub struct Sagas<'n>(pub(crate) &'n SagaRuntime);
 pub struct SagaHandle<'n> {
     pub(super) sagas: &'n SagaRuntime,
     pub(crate) id: SagaId,
+    /// The call whose saga this is, if `id` depends on a tenant or a request. An earlier release may have stored it under
+    /// another id.
+    caller: Option<Box<Context>>,
     /// If set, a repair or a cancel fails unless the saga has this version. See [`at_version`](Self::at_version).
     version: Option<u64>,
     /// The operator's name to record with a repair, from [`by`](Self::by); empty if there is none.
@@ -59,7 +65,16 @@ impl<'n> Sagas<'n> {
             Some("") => SagaId::of_empty_principal(command, key),
             _ => SagaId::new(command, key, principal),
         };
-        SagaHandle { sagas: self.0, id, version: None, operator: String::new() }
+        SagaHandle { sagas: self.0, id, caller: None, version: None, operator: String::new() }
+    }
+
+    /// The saga that a call with the context `caller` begins with `command` under `key`.
+    pub(crate) fn of_caller(self, command: &str, key: &str, caller: Context) -> SagaHandle<'n> {
+        if caller.tenant.is_none() && caller.key_owner.is_none() {
+            return self.get(command, key, caller.principal.as_deref());
+        }
+        let handle = self.get(command, key, caller.owner_of_key().as_deref());
+        SagaHandle { caller: Some(Box::new(caller)), ..handle }
     }
 
     /// The generated key of a saga that was called without a key. `id` comes from the
@@ -115,8 +130,18 @@ impl SagaHandle<'_> {
     /// Selects the saga of this principal. Each principal has its own keys.
     #[must_use]
     pub fn principal(self, principal: &str) -> Self {
-        let SagaParts { command, key, .. } = self.id.parts();
-        Self { id: Sagas(self.sagas).get(&command, &key, Some(principal)).id, ..self }
+        let tenant = self.caller.as_ref().and_then(|caller| caller.tenant.clone());
+        self.of_owner(Some(principal.into()), tenant)
+    }
+
+    /// Selects the saga of this tenant, in place of the tenant of the current call.
+    #[must_use]
+    pub fn tenant(self, tenant: impl Into<Arc<str>>) -> Self {
+        let principal = match &self.caller {
+            Some(caller) => caller.principal.clone(),
+            None => self.id.parts().principal.map(Into::into),
+        };
+        self.of_owner(principal, Some(tenant.into()))
     }
 
     /// Selects the saga that an authenticated `caller` has begun over HTTP. In a handler, pass [`Context::current`].
@@ -124,9 +149,23 @@ impl SagaHandle<'_> {
     /// Callers with the same id in different tenants have different sagas.
     #[must_use]
     pub fn of(self, caller: &Context) -> Self {
+        self.of_owner(caller.principal.clone(), caller.tenant.clone())
+    }
+
+    pub(crate) fn of_owner(self, principal: Option<Arc<str>>, tenant: Option<Arc<str>>) -> Self {
         let SagaParts { command, key, .. } = self.id.parts();
-        let principal = caller.qualified_principal();
-        Self { id: Sagas(self.sagas).get(&command, &key, principal.as_deref()).id, ..self }
+        let mut caller = Context::default();
+        caller.principal = principal;
+        caller.tenant = tenant;
+        let Self { id, caller, .. } = Sagas(self.sagas).of_caller(&command, &key, caller);
+        Self { id, caller, ..self }
+    }
+
+    /// The id under which the saga is stored.
+    async fn stored_id(&self, journal: &dyn Journal) -> Result<SagaId, Fault> {
+        let Some(caller) = &self.caller else { return Ok(self.id.clone()) };
+        let SagaParts { command, key, .. } = self.id.parts();
+        SagaId::of_key(journal, &command, &key, caller).await
     }
 
     /// Makes a repair or a cancel fail with `wrong-state` unless the saga still has this
@@ -148,7 +187,7 @@ impl SagaHandle<'_> {
     /// When the journal cannot be read.
     pub async fn exists(&self) -> Result<bool, Fault> {
         let journal = self.sagas.scheduler.node.current_journal().await?;
-        let id = self.id.clone().stored(journal).await?;
+        let id = self.stored_id(journal).await?.stored(journal).await?;
         let last = journal.stream_page_before(id.stream(), Offset(u64::MAX), 1).await?;
         Ok(!last.events.is_empty())
     }
@@ -281,9 +320,9 @@ impl SagaHandle<'_> {
         Box::pin(async move {
             let journal = self.sagas.scheduler.node.current_journal().await?;
             let with_ended_run = true;
+            let id = self.stored_id(journal).await?;
             let mut saga =
-                Instance::load_into(journal, &self.id, with_ended_run, details.as_deref_mut())
-                    .await?;
+                Instance::load_into(journal, &id, with_ended_run, details.as_deref_mut()).await?;
             // A saga of the empty principal may be stored under its former id.
             if saga.is_none()
                 && let Some(former_id) = self.id.former()

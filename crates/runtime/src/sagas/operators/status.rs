@@ -135,6 +135,7 @@ impl SagaStatus {
             call: RecordedCall {
                 input: (!history.is_forgotten).then(|| history.began.input.clone()),
                 answer: answer.cloned(),
+                token: String::new(),
             },
         };
 

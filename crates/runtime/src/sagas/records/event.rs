@@ -18,8 +18,11 @@ use super::remote_step::Settlement;
 pub(crate) use super::stored_result::{ResultKind, StoredResult};
 use crate::base::placement::HashedShard;
 use crate::calls::RemoteJob;
+use crate::command::secrets::EncodedKey;
 use crate::command::sends::Cause;
-use crate::command::stored::{StoredCommand, StoredContext, decode, encode};
+use crate::command::stored::{
+    FORMAT_WITH_ID_KEY, StoredCommand, StoredContext, decode, encode, encode_in,
+};
 
 /// The name of the first event of a run.
 pub(crate) const BEGAN: &str = "catga.saga.began";
@@ -174,13 +177,15 @@ pub(crate) struct RunStart {
     /// children have the same value. Zero for all other sagas.
     #[prost(fixed64, tag = "11")]
     pub(crate) series: u64,
-    /// The salt that is mixed into the ids which `saga.id` returns; zero means no salt. Later runs and children inherit
-    /// it.
+    /// The salt of `saga.id` if there is no `id_key`; zero means no salt. Later runs and children inherit it.
     #[prost(fixed64, tag = "12")]
     pub(crate) id_salt: u64,
     /// If set, `saga.id` draws each id until it belongs to this shard. Later runs and children inherit it.
     #[prost(message, optional, tag = "13")]
     pub(crate) id_shard: Option<HashedShard>,
+    /// The secret key of `saga.id`. Later runs and children inherit it.
+    #[prost(message, optional, tag = "14")]
+    pub(crate) id_key: Option<EncodedKey>,
 }
 
 /// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.
@@ -224,7 +229,8 @@ impl SagaEvent {
     /// Encodes the event for the journal.
     pub(super) fn to_event(&self, stream: &StreamName) -> NewEvent {
         let change = self.change.as_ref().expect("a new event has a change");
-        let payload = encode(self);
+        let has_id_key = matches!(change, SagaChange::Began(start) if start.id_key.is_some());
+        let payload = if has_id_key { encode_in(FORMAT_WITH_ID_KEY, self) } else { encode(self) };
 
         NewEvent {
             stream: stream.clone(),

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use catga_core::FaultCode;
+use catga::Saga;
+use catga_core::saga::{Driver, SagaInfo};
+use catga_core::{Context, FaultCode, StreamName, Timestamp};
 use prost::Message;
+use uuid::Uuid;
 
-use super::event::{Plan, RunStart, SagaEvent};
+use super::event::{Plan, RunStart, SagaChange, SagaEvent};
 use super::record::{Blocker, SagaRecord};
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::command::sends::Cause;
@@ -55,4 +58,22 @@ fn failures_have_their_hints_in_a_field_or_else_in_their_text() {
     }
     let with_empty_field = read::<Failures>(b"\x1a\x0cstarting: no\x22\x00\x32\x00");
     assert_eq!(with_empty_field.hints(), RetryHints::default(), "its text is not read");
+}
+
+/// The expected id was computed with the SipHash of OpenSSL.
+#[test]
+fn a_stored_key_of_ids_keeps_its_ids_and_is_not_skipped() {
+    let stored = b"\x72\x12\x09\x01\0\0\0\0\0\0\0\x11\x02\0\0\0\0\0\0\0";
+    let start = RunStart::decode(&stored[..]).expect("it is decoded");
+    let stream = StreamName::from_stored("order");
+    let began = Timestamp::default();
+
+    let info = SagaInfo { stream: stream.clone(), run: 3, began, context: Context::default() };
+    let driver = Driver::new(info, async |saga: Saga| Err(saga.id::<Uuid>("fee").to_string()));
+    let mut driver = driver.with_id_key(start.id_key.map(Into::into));
+    let id = driver.poll().and_then(|end| end.as_ref().err());
+    assert_eq!(id.expect("it has ended"), "54d2bc0e-8b06-8993-bd57-b6b1e3d42cd4");
+
+    let event = SagaEvent::new(began, 0, SagaChange::Began(Box::new(start)));
+    assert_eq!(event.to_event(&stream).payload[0], 7, "builds without the key read up to format 6");
 }

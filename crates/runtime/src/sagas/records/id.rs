@@ -16,6 +16,7 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use crate::command::Commands;
+use crate::command::admission::former_keys::{check_not_of_program, is_former_saga};
 use crate::command::commit::Writes;
 use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
 use crate::command::stored::derived_key;
@@ -50,13 +51,21 @@ impl SagaId {
         if Self::has_empty_principal(context) {
             return Self::of_empty_principal(command, key).stored(journal).await;
         }
-        Ok(Self::new(command, key, context.owner_of_key()))
+        if let Some(owner) = context.former_owner_of_key() {
+            let former = Self::new(command, key, Some(owner));
+            if is_former_saga(journal, former.stream(), context).await? {
+                check_not_of_program(context)?;
+                return Ok(former);
+            }
+        }
+        Ok(Self::new(command, key, context.owner_of_key().as_deref()))
     }
 
     /// True if the call has an idempotency key, and that key belongs to the principal `""`.
     pub(crate) fn has_empty_principal(context: &Context) -> bool {
         context.key.is_some()
             && context.key_owner.is_none()
+            && context.tenant.is_none()
             && context.principal.as_deref() == Some("")
     }
 

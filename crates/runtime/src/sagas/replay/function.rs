@@ -160,7 +160,8 @@ impl Function {
         let info = SagaInfo { stream: stream.clone(), run, began: history.began_at, context };
         let input = entry.schemas.payload_of(&began.input).map_err(Blocker::by_code)?;
 
-        let mut driver = start(input, info).with_id_salt(began.id_salt);
+        let id_key = began.id_key.map(Into::into);
+        let mut driver = start(input, info).with_id_key(id_key).with_id_salt(began.id_salt);
         if let Some(shard) = began.id_shard {
             driver.set_id_check(shard.id_check());
         } else if let Some(rule) = &catalog.shard_rule {

@@ -23,9 +23,16 @@ pub struct RecordedCall {
     /// `None` until the saga has answered.
     #[prost(message, optional, tag = "2")]
     pub(crate) answer: Option<StoredResult>,
+    #[prost(string, tag = "3")]
+    pub(crate) token: String,
 }
 
 impl RecordedCall {
+    /// A keyed hash of the saga's name. A guest shows by it that the saga is its own.
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
     /// True if the saga has answered.
     pub fn has_answer(&self) -> bool {
         self.answer.is_some()

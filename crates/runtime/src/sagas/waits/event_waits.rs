@@ -204,7 +204,7 @@ impl EventWaits {
         let mut woken = BTreeSet::new();
         index.add_planned(events);
         for (stream, events) in self.watched_by_stream(events) {
-            index.find(&*commands.node.journal, build, stream, &events, &mut woken).await?;
+            index.find(&*commands.node.journal, build, &stream, &events, &mut woken).await?;
         }
 
         for saga in woken {
@@ -220,13 +220,15 @@ impl EventWaits {
     fn watched_by_stream<'e>(
         &self,
         events: &'e [RecordedEvent],
-    ) -> BTreeMap<&'e StreamName, Vec<&'e RecordedEvent>> {
+    ) -> BTreeMap<StreamName, Vec<&'e RecordedEvent>> {
         let categories = self.categories.lock();
         let mut by_stream = BTreeMap::<_, Vec<_>>::new();
         for event in events {
             let stream = &event.meta.stream;
             if categories.contains(stream.category()) {
-                by_stream.entry(stream).or_default().push(event);
+                // A wait names a person without the tenant.
+                let (awaited, _) = catga_core::split_owner(stream.as_str());
+                by_stream.entry(StreamName::from_stored(awaited)).or_default().push(event);
             }
         }
         by_stream

@@ -15,7 +15,6 @@ use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::Now;
-use crate::sends::kept_status::{KeptStatus, SendEnd};
 use crate::sends::stored::StoredSend;
 
 /// What an operator does to a send.
@@ -141,11 +140,7 @@ impl<'a> Sends<'a> {
     /// Removes `send`, on condition that its record is unchanged since it was read.
     async fn discard_stored(self, name: &str, mut send: StoredSend) -> Result<(), Fault> {
         let scheduler = &self.0.scheduler;
-        let mut writes = send.removal();
-        let end = if send.record.is_dead_letter() { SendEnd::Dead } else { SendEnd::Cancelled };
-        if let Some(status) = KeptStatus::of(&send.record, end) {
-            status.close(name, &scheduler.node, &mut writes);
-        }
+        let writes = send.discarding(&scheduler.node);
         scheduler.commands.request_side_effect(writes).await?;
         tracing::info!(send = name, command = send.record.command.name, "discarded a send");
         Ok(())

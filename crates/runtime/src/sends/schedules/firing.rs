@@ -219,6 +219,7 @@ impl CheckedSchedule {
                 let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
                 let mut send =
                     SendRecord::new(commands, &origin, command, StoredContext::default());
+                send.context.tenant.clone_from(&self.tenant);
                 send.policy = StoredPolicy::of(&self.policy, now.wall);
                 record.last_ms = Some(at.as_millis());
                 record.send = send.id.clone();

@@ -49,9 +49,10 @@ impl DueSend<'_> {
         let record = &self.send.record;
         // The record counts only the attempts that have no answer.
         let attempts = record.failures.attempts + u32::from(reason == SendFailure::Rejected);
-        let name = self.name.to_owned();
+        let (name, name_owner) = catga_core::split_owner(self.name);
+        let name_owner = name_owner.map(String::from);
         let command = record.command.name.clone();
-        failure_event(&SendFailed { name, command, reason, attempts })
+        failure_event(&SendFailed { name: name.to_owned(), name_owner, command, reason, attempts })
     }
 
     /// The writes for a handler that has answered. `answer` is `None` if the answer cannot be encoded, and `version` is

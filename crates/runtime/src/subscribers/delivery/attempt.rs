@@ -62,7 +62,7 @@ impl OwnershipEpoch<'_> {
             let mut next = next.clone();
             next.end_doubts(new_attempts);
 
-            let Some(Staged { writes, cause, has_tags, rerun: earlier }) = staged else {
+            let Some(Staged { writes, tenant, cause, has_tags, rerun: earlier }) = staged else {
                 // Nothing is staged, so the cursor can be recorded later.
                 recorder.advance(next);
                 break;
@@ -71,8 +71,9 @@ impl OwnershipEpoch<'_> {
             // Never date the effect before the event that caused it. The event may come from a node whose clock is
             // ahead.
             let at = owner.wall_time().max(event.meta.at);
-            let context = &event.meta.context();
-            let conflict = match recorder.commit(writes, at, context, cause, next).await {
+            let mut context = event.meta.context();
+            context.tenant = tenant;
+            let conflict = match recorder.commit(writes, at, &context, cause, next).await {
                 Ok(None) => break,
                 Ok(Some(conflict)) => conflict,
                 Err(StopReason::Failed(fault)) if fault.kind() == FaultKind::TooLarge => {

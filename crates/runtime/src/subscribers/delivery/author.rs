@@ -56,9 +56,7 @@ impl Author for DeliveryAuthor<'_> {
         Ok(())
     }
 
-    fn ran_ahead(&self) -> bool {
-        false
-    }
+    async fn wait_for_start_state(&self) {}
 
     async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), DeliveryError> {
         self.has_events = tx.with_staged(|staged| !staged.events.is_empty());

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, RecordedEvent, Source, Tx, ViewSet};
+use catga_core::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, ViewSet};
 
 use super::author::DeliveryAuthor;
 use super::owner::Owner;
@@ -27,6 +27,8 @@ pub(crate) type Handled = Result<Option<Staged>, DeliveryError>;
 /// What one run of a subscriber has staged. The owner commits it together with the cursor.
 pub(crate) struct Staged {
     pub(super) writes: Writes,
+    /// The tenant for which the subscriber has acted.
+    pub(super) tenant: Option<Arc<str>>,
     /// Says which event has led to the staged events, and is passed on to their subscribers. `None` if no event is
     /// staged.
     pub(super) cause: Option<Cause>,
@@ -58,6 +60,7 @@ pub(crate) async fn handle(
 ) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
     let Some(target) = subscription.target_of(event)? else { return Ok(None) };
+    let event = &*commands.streams.tenants.with_owner(event).await.map_err(transient)?;
 
     // Enforce the subscriber's `concurrency` here, where every run passes. So it also limits retries, and events that
     // have waited behind a failed one.
@@ -104,13 +107,16 @@ async fn handle_with_tx(
 
     let delivery = target.deliver(event, origin, attempt, Some(&mut tx));
     let delivery = subscription.attempt(commands, work, event, attempt, delivery);
+    // In a call of its own, so that `tx.for_tenant` has a current call to change.
+    let current =
+        if commands.node.has_tenants() { CurrentCall::nested() } else { CurrentCall::NONE };
+    let delivery = current.scope(delivery);
     let (delivered, read) = ViewSet::read_by(DELIVERY_WITH_TX.scope((), delivery)).await;
     delivered?;
 
     let context = &event.meta.context();
     let run = HandlerRun {
         commands,
-        context,
         command: None,
         until: None,
         has_succeeded: true,
@@ -136,7 +142,8 @@ async fn handle_with_tx(
         return Ok(None);
     }
     let cause = author.into_cause_of_events();
-    Ok(Some(Staged { writes, cause, has_tags: requires_tag, rerun }))
+    let tenant = tx.context().tenant.clone();
+    Ok(Some(Staged { writes, tenant, cause, has_tags: requires_tag, rerun }))
 }
 
 /// Classifies the fault of a transaction that cannot be recorded.

@@ -196,7 +196,8 @@ impl<'a> NodeSubscriber<'a> {
 
             let delivery = async move {
                 let Some(target) = subscription.target_of(event)? else { return Ok(()) };
-                target.deliver(event, origin, attempt, None).await
+                let event = commands.streams.tenants.with_owner(event).await?;
+                target.deliver(&event, origin, attempt, None).await
             };
             let delivered = if commands.node.supervisor.is_held() {
                 // The node was started with its jobs on hold, so the subscriber pauses without an attempt.

@@ -14,9 +14,9 @@ use prost::Message;
 
 use super::definition::AnyState;
 use super::generation::Generation;
-use super::layout::{self, FAILED_STREAMS, StreamRecord};
-use crate::FindingCode;
+use super::layout::{self, FAILED_STREAMS, NO_TENANT, StreamRecord};
 use crate::command::Commands;
+use crate::command::streams::tenants::assigned_stream;
 use crate::history::events::StateError;
 use crate::views::projections::is_outage_of_reads;
 
@@ -76,7 +76,27 @@ impl<'a> Batch<'a> {
             }
             batch.add_stream(of_stream).await?;
         }
+
+        if generation.separates_tenants {
+            for stream in events.iter().filter_map(assigned_stream) {
+                // `add_stream` has read the owners of the streams with events.
+                let has_events =
+                    own.binary_search_by(|event| event.meta.stream.cmp(&stream)).is_ok();
+                if stream.category() == category && !has_events {
+                    batch.give_owner(&stream).await?;
+                }
+            }
+        }
         Ok(Some(batch))
+    }
+
+    /// Moves the entries of `stream` into the scope of the tenant to which it was assigned.
+    async fn give_owner(&mut self, stream: &StreamName) -> Result<(), Fault> {
+        let key = &self.generation.definition.key_of(stream);
+        let Some(former) = self.generation.record(&self.snapshot, key)? else { return Ok(()) };
+        let next = StreamRecord { owner: self.current_owner(stream).await?, ..former.clone() };
+        self.replace(key, Some(&former), Some(&next));
+        Ok(())
     }
 
     /// Adds the changes of one stream. `events` is not empty.
@@ -103,10 +123,7 @@ impl<'a> Batch<'a> {
         // The events before a new beginning do not matter, and neither does the former state.
         let last_beginning = events.iter().rposition(|event| begins_stream(event));
         let continued = if last_beginning.is_some() { None } else { former };
-        let owner = match former {
-            Some(former) => former.owner.clone(),
-            None => self.owner(events[0]).await?,
-        };
+        let owner = self.owner(former, events[0]).await?;
         let events = &events[last_beginning.unwrap_or(0)..];
         let first = &events[0].meta;
         let mut record = StreamRecord {
@@ -134,30 +151,29 @@ impl<'a> Batch<'a> {
         Ok(record)
     }
 
-    /// The tenant that began the stream of `first_read`, whose earlier events may be forgotten.
-    async fn owner(&self, first_read: &RecordedEvent) -> Result<Option<String>, Fault> {
-        let meta = &first_read.meta;
-        let owner = if meta.version == 1 {
-            meta.tenant.clone()
-        } else {
-            self.commands.streams.tenants.owner(&meta.stream).await?.flatten()
-        };
-        if owner.is_none() && self.generation.separates_tenants {
-            self.report_unowned();
+    /// The tenant of the stream whose record was `former`, and whose `next` event is folded now.
+    async fn owner(
+        &self,
+        former: Option<&StreamRecord>,
+        next: &RecordedEvent,
+    ) -> Result<Option<String>, Fault> {
+        if !self.generation.separates_tenants {
+            return Ok(None);
         }
-        Ok(owner.map(|owner| owner.to_string()))
+        let known = match former {
+            Some(former) => former.owner.as_deref(),
+            None if next.meta.version == 1 => next.meta.tenant.as_deref(),
+            None => None,
+        };
+        match known {
+            Some(owner) => Ok(Some(owner.to_owned())),
+            None => self.current_owner(&next.meta.stream).await,
+        }
     }
 
-    /// Reports a stream that no tenant has begun. Staff may have begun it for one tenant, so no tenant's list has it.
-    #[cold]
-    fn report_unowned(&self) {
-        let category = self.generation.definition.category;
-        let message = format!(
-            "a call without a tenant has begun a stream of `{category}`, so no tenant's list has it; send \
-             such commands with `.tenant(…)`, or declare the aggregate with `.shared_by_tenants::<…>()`"
-        );
-        let finding = FindingCode::StreamShared.finding(message).with("category", category);
-        self.commands.node.findings.warn(finding);
+    async fn current_owner(&self, stream: &StreamName) -> Result<Option<String>, Fault> {
+        let owner = self.commands.streams.tenants.owner(stream).await?.flatten();
+        Ok(owner.map(|owner| owner.to_string()))
     }
 
     /// Folds `events` into the state of `continued`. Returns the new state, and the values of its index methods.
@@ -213,13 +229,21 @@ impl<'a> Batch<'a> {
         for (record, other, value) in [(former, next, None), (next, former, Some(key))] {
             let Some(record) = record else { continue };
             self.has_failed_stream |= record.failure.is_some();
-            for entry in record.entries.iter().filter(|entry| !has(other, entry)) {
-                if value.is_none() && Failpoint::IndexKeepsFormerEntries.is_active() {
-                    continue;
+            if value.is_none() && Failpoint::IndexKeepsFormerEntries.is_active() {
+                continue;
+            }
+            let has_other_owner = other.is_some_and(|other| other.owner != record.owner);
+            for entry in &record.entries {
+                let differs = !has(other, entry);
+                if differs {
+                    self.change_entry(None, entry, value);
                 }
-                self.change_entry(None, entry, value);
-                if self.generation.separates_tenants && record.owner.is_some() {
-                    self.change_entry(record.owner.as_deref(), entry, value);
+                if self.generation.separates_tenants && (differs || has_other_owner) {
+                    self.change_entry(
+                        Some(record.owner.as_deref().unwrap_or(NO_TENANT)),
+                        entry,
+                        value,
+                    );
                 }
             }
         }

@@ -50,7 +50,8 @@ impl Definition {
 
     /// A hash of all that is known to decide the contents of a store. A store with another hash is not used.
     pub(super) fn hash(&self, separates_tenants: bool) -> u64 {
-        let mut description = format!("{LAYOUT} {} {separates_tenants}", self.indexing.folds_hash);
+        let scopes = if separates_tenants { "owners" } else { "false" };
+        let mut description = format!("{LAYOUT} {} {scopes}", self.indexing.folds_hash);
         for method in self.indexing.methods {
             let _ = write!(description, " {}:", method.source_hash);
             (method.describe)(&mut description);

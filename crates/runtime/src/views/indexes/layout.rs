@@ -13,7 +13,7 @@
 //! key, since the store counts correctly only if no key is written twice.
 //!
 //! Each entry is in the scope of all callers. If tenants are separate, it is also in the scope of the tenant that
-//! began its stream.
+//! owns its stream, or else in that of [`NO_TENANT`].
 
 use bytes::Bytes;
 use catga_core::{EventMeta, IndexKey};
@@ -27,6 +27,9 @@ pub(super) const LAYOUT: u32 = 1;
 /// The number of a hidden index with an entry for each stream that [has failed](StreamRecord::failure). The program's
 /// indexes have the numbers from 1.
 pub(super) const FAILED_STREAMS: u8 = 0;
+
+/// The scope of the streams that have no tenant. No tenant has this name.
+pub(super) const NO_TENANT: &str = "";
 
 /// The first byte of the key of a record.
 const RECORDS: u8 = 0xfe;
@@ -46,7 +49,7 @@ pub(super) struct StreamRecord {
     /// The end of each place of the stream: see [`beginning`].
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) beginning: Bytes,
-    /// The tenant that began the stream.
+    /// The tenant that owns the stream.
     #[prost(string, optional, tag = "3")]
     pub(super) owner: Option<String>,
     /// The keys of the stream's entries, without their scope, in ascending order.

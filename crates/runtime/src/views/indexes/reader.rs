@@ -13,6 +13,7 @@ use super::definition::AnyState;
 use super::generation::Generation;
 use super::layout;
 use crate::base::race::yield_now;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
 use crate::history::events::StateError;
 
@@ -43,8 +44,7 @@ pub(crate) struct ReadLimit {
 
 /// Who reads.
 pub(crate) struct Caller {
-    /// `None` if the caller may read the streams of all tenants.
-    pub(crate) tenant: Option<Arc<str>>,
+    pub(crate) scope: TenantScope,
     /// True if the caller has a `Tx`, and relies on `Tx::require` to guard its decision.
     pub(crate) needs_guard: bool,
 }
@@ -59,13 +59,13 @@ pub(crate) struct Reader {
 }
 
 impl Indexer {
-    /// Returns the state of `stream` if the store has it, and if `tenant` plainly may read it. Otherwise the caller
+    /// Returns the state of `stream` if the store has it, and if it plainly lies within `scope`. Otherwise the caller
     /// folds the stream, so this never waits for the indexes.
     pub(crate) async fn stored_state(
         &self,
         commands: &Commands,
         stream: &StreamName,
-        tenant: Option<&str>,
+        scope: &TenantScope,
     ) -> Option<AnyState> {
         let journal = &commands.node.journal;
         let applied = journal.applied().get();
@@ -73,7 +73,8 @@ impl Indexer {
         let snapshot = generation.store.snapshot();
         let record = generation.record(&snapshot, &self.definition.key_of(stream)).ok()??;
 
-        if tenant.zip(record.owner.as_deref()).is_some_and(|(tenant, owner)| tenant != owner) {
+        let is_own = record.owner.is_some() && record.owner.as_deref() == scope.tenant();
+        if generation.separates_tenants && !is_own && !matches!(scope, TenantScope::All) {
             return None;
         }
         if snapshot.offset() < applied {
@@ -114,7 +115,14 @@ impl Indexer {
         let (method, number) = numbered
             .find(|(method, _)| method.name == selection.index)
             .expect("the macro declares each index that it names");
-        let tenant = if generation.separates_tenants { caller.tenant.as_deref() } else { None };
+        let mut tenant = None;
+        if generation.separates_tenants {
+            commands.streams.tenants.admit_listing(&caller.scope)?;
+            tenant = caller.scope.tenant();
+        }
+        if tenant.is_some() {
+            self.check_all_owned(&generation, &snapshot, number)?;
+        }
         let prefix = layout::entry_prefix(number, tenant);
 
         // A cursor has no meaning in the journal of another shard, or after a change of the index method.
@@ -123,6 +131,27 @@ impl Indexer {
         (method.describe)(&mut description);
         let cursor_mark = (payload_hash(description.as_bytes()) as u32).to_be_bytes();
         Ok(Reader { generation, snapshot, range: selection.key_range(prefix), cursor_mark })
+    }
+
+    /// Fails if the index `number` has a stream without a tenant, since the list of any tenant might lack it.
+    fn check_all_owned(
+        &self,
+        generation: &Generation,
+        snapshot: &Snapshot,
+        number: u8,
+    ) -> Result<(), Fault> {
+        let prefix = layout::entry_prefix(number, Some(layout::NO_TENANT));
+        let range = KeyRange { prefix, from: Vec::new(), to: vec![AFTER_ALL_KEYS] };
+        let count = snapshot.count(&range).map_err(|error| generation.store_fault(&error))?;
+        if count == 0 {
+            return Ok(());
+        }
+        let message = format!(
+            "streams of `{}` belong to no tenant, so this list might lack them; give them one with `node.tenants()`, \
+             or declare the aggregate with `.shared_by_tenants::<…>()`",
+            self.definition.category
+        );
+        Err(Fault::new(FaultCode::WrongState, message))
     }
 }
 

@@ -222,7 +222,8 @@ impl UntypedList {
                  on the builder, or give a service its `states()`"
             )));
         };
-        indexer.reader(node.commands(), &self.selection, &self.source.begin_read()).await
+        let caller = self.source.begin_read(&node.commands().node).await?;
+        indexer.reader(node.commands(), &self.selection, &caller).await
     }
 }
 

@@ -39,7 +39,7 @@ fn a_key_counts_once_through_whichever_shard_it_comes() {
         let bank = Bank::start(&host, hashed(4)).await;
         for node in &bank.nodes {
             assert_eq!(node.send(Book(2, 1)).key("k").await, Ok(1));
-            assert_eq!(node.send(Book(2, 1)).key("k").principal("ann").tenant("acme").await, Ok(2));
+            assert_eq!(node.send(Book(2, 1)).key("k").principal("ann").await, Ok(2));
             assert_eq!(node.send(Transfer(1, 3)).key("k").principal("ann").await, Ok(5));
         }
         assert_eq!(bank.bookings().await, [vec![], vec![-5], vec![1, 1], vec![5]]);

@@ -94,7 +94,7 @@ struct Reception;
 #[service]
 impl Reception {
     async fn arrive(&self, Arrive(guest): Arrive, tx: &mut Tx) -> Answer<()> {
-        let name = tx.person(&guest).await?.encrypt(&format!("guest {guest}"))?;
+        let name = tx.numbered_person(&guest).await?.encrypt(&format!("guest {guest}"))?;
         tx.append(Arrived { guest, name });
         Ok(())
     }
@@ -294,7 +294,7 @@ fn each_event_is_in_exactly_one_part_of_the_export() {
         let old = start_on(builder, &host).await;
         let bookings: String = (0..2500).map(|number| booking(number % 300)).collect();
         old.import_events("old").read(bookings.as_bytes()).await.expect("imported");
-        old.send(Book(1, 5)).tenant("acme").await.expect("booked");
+        old.send(Book(1, 5)).await.expect("booked");
         for name in ["visits", "orders"] {
             old.append([Counted { name: name.into() }]).await.expect("appended");
         }
@@ -368,6 +368,27 @@ fn after_the_move_shards_have_the_cents_and_the_people_and_send_no_mail_again() 
 }
 
 #[test]
+fn the_export_loses_no_owner_that_was_assigned() {
+    run(1, async |host| {
+        let start = async |builder: Builder| {
+            let builder = builder.portable_events::<Counter>().host(host.clone());
+            Box::pin(builder.data_dir(DataDir::new("old")).start()).await.expect("it starts")
+        };
+        let old = start(without_shards()).await;
+        old.append([Counted { name: "visits".into() }]).await.expect("appended");
+        old.shutdown().await;
+
+        let old = start(without_shards().separate_tenants()).await;
+        old.tenants().assign::<Counter>("visits", "acme").await.expect("assigned");
+        let shards = future_shards().streams::<Counter>();
+        let left_behind = old.export_for_shards(&shards).left_behind().await.expect("a report");
+        assert!(summary(&left_behind, false).is_empty());
+        let lines = old.export_events().all_tenants().next().await.expect("read").expect("lines");
+        assert!(lines.contains(r#""tenant":"acme""#), "{lines}");
+    });
+}
+
+#[test]
 fn the_export_names_all_that_it_leaves_behind() {
     run(1, async |host| {
         let broker = MemoryBroker::new();
@@ -377,7 +398,6 @@ fn the_export_names_all_that_it_leaves_behind() {
             .aggregate::<Counter>()
             .index(EMAILS)
             .index(NAMES)
-            .separate_tenants()
             .service(|_| Reception)
             .service(|_| Mails(Deliveries::default()))
             .service(|_| Search)
@@ -391,8 +411,8 @@ fn the_export_names_all_that_it_leaves_behind() {
         let reports = Catga::builder().portable_events::<Counter>().import(import);
         let reports = start_on(reports, &host).await;
 
-        // The first event of a stream of acme is forgotten, and its last has no tenant.
-        old.append([Counted { name: "visits".into() }]).tenant("acme").await.expect("appended");
+        // The first event of this stream is forgotten.
+        old.append([Counted { name: "visits".into() }]).await.expect("appended");
         old.send(EndCounter("visits".into())).await.expect("ended");
         host.sleep(30 * MINUTE).await;
 
@@ -432,7 +452,6 @@ fn the_export_names_all_that_it_leaves_behind() {
             ("importers", "1: reports"),
             ("pauses", "1: mail"),
             ("forgotten-streams", "1: counter/visits"),
-            ("tenants-of-streams", "1: counter/visits"),
             ("erased-people", "1: 1"),
             ("blind-indexes", "1: guest.name"),
         ];

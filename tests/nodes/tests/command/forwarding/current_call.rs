@@ -108,7 +108,7 @@ impl Parcels {
 }
 
 async fn start(host: &Arc<VirtualHost>) -> [Node; 3] {
-    let builder = |_| Catga::builder().service(|n| Parcels(n.node_handle()));
+    let builder = |_| Catga::builder().separate_tenants().service(|n| Parcels(n.node_handle()));
     TestCluster::in_memory(host).start_all(builder).await
 }
 
@@ -138,12 +138,13 @@ fn a_nested_call_gets_what_is_left_of_the_deadline() {
 }
 
 #[test]
-fn a_key_of_the_program_is_one_command_for_all_callers() {
+fn a_key_of_the_program_is_one_command_for_all_callers_of_a_tenant() {
     catga_testkit::run(3, async |host| {
         let [leader, follower, _] = &start(&host).await;
-        let first = leader.send(Draw).key("once").await;
+        let first = leader.send(Draw).tenant("acme").key("once").await;
         assert_eq!(ann(leader.send(DrawOnce)).await, first);
-        assert_eq!(follower.send(DrawOnce).principal("bob").await, first);
+        assert_eq!(follower.send(DrawOnce).principal("bob").tenant("acme").await, first);
+        assert_ne!(follower.send(DrawOnce).principal("bob").await, first);
         assert_ne!(ann(follower.send(Draw)).key("once").await, first);
     });
 }
@@ -152,7 +153,7 @@ fn a_key_of_the_program_is_one_command_for_all_callers() {
 fn a_forbidden_command_succeeds_under_its_key_once_the_caller_has_the_grant() {
     catga_testkit::run(4, async |host| {
         for (node, key) in start(&host).await.iter().zip(["a", "b"]) {
-            let forbidden = node.send(Ship).principal("ann").key(key).await;
+            let forbidden = node.send(Ship).principal("ann").tenant("acme").key(key).await;
             assert_eq!(forbidden, Err(Failure::Domain(NoGrant::Ship)));
             assert!(ann(node.send(Ship)).key(key).await.is_ok());
         }
@@ -163,7 +164,7 @@ fn a_forbidden_command_succeeds_under_its_key_once_the_caller_has_the_grant() {
 fn a_saga_has_its_recorded_caller_and_gets_a_forbidden_step_as_a_rejection() {
     catga_testkit::run(5, async |host| {
         let builder = Catga::builder().host(host).service(|n| Parcels(n.node_handle()));
-        let node = builder.start().await.expect("it starts");
+        let node = builder.separate_tenants().start().await.expect("it starts");
         let delivered = ann(node.send(Deliver)).deadline(Duration::from_secs(60)).await;
         assert_eq!(delivered.as_deref(), Ok("ann acme {} c-1"));
     });

@@ -266,44 +266,6 @@ fn a_retry_that_is_encoded_like_another_command_is_reported() {
     });
 }
 
-#[test]
-fn a_send_that_another_command_replaces_is_reported_unless_it_is_removed_first() {
-    after_restart(async |app| {
-        let remind = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named("7");
-        app.transact(remind).await.expect("sent");
-        app.transact(remind).await.expect("replaced");
-        let expire = |tx: &mut Tx| {
-            tx.unsend("7");
-            tx.send(tell("expire")).after(HOUR).named("7");
-        };
-        app.transact(expire).await.expect("replaced");
-        assert_eq!(codes(app), [""; 0]);
-        app.transact(remind).await.expect("replaced");
-        assert_eq!(codes(app), ["send-name-shared"]);
-    });
-}
-
-#[test]
-fn a_send_that_is_named_as_a_tuple_and_as_a_text_is_reported() {
-    let tuple = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named(&("remind", 7));
-    let text = |tx: &mut Tx| _ = tx.send(note("remind")).after(HOUR).named("remind/7");
-    let cases: [[fn(&mut Tx); 2]; 3] = [
-        [tuple, |tx| tx.unsend("remind/7")],
-        [text, |tx| tx.unsend(&("remind", 7))],
-        [text, tuple],
-    ];
-    for [first, second] in cases {
-        after_restart(async |app| {
-            app.transact(first).await.expect("sent");
-            app.transact(first).await.expect("replaced");
-            app.node().sends().get("remind/7").await.expect("it is found by either spelling");
-            assert_eq!(codes(app), [""; 0]);
-            app.transact(second).await.expect("recorded");
-            assert_eq!(codes(app), ["send-name-shared"]);
-        });
-    }
-}
-
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "written", stream = Book, key = book)]
 struct Written {

@@ -14,7 +14,8 @@ use super::*;
 
 /// The next version of [`password::Register`].
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "user.register", version = 2, past = FormerRegister, reply = Registered)]
+#[command(name = "user.register", version = 2, past = FormerRegister)]
+#[command(reply = Registered, public_reply)]
 struct Register {
     password: Password,
 }
@@ -32,7 +33,7 @@ impl From<FormerRegister> for Register {
 }
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "user.change-password", reply = String)]
+#[command(name = "user.change-password", reply = String, public_reply)]
 struct ChangePassword {
     user: String,
     version: Option<u64>,

@@ -56,7 +56,7 @@ enum Place {
 }
 
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "password.store", reply = Option<Password>)]
+#[command(name = "password.store", reply = Option<Password>, public_reply)]
 struct Store {
     password: Password,
     place: Place,

@@ -84,11 +84,10 @@ async fn copy_golden(name: &str, host: &VirtualHost, to: &str) {
 /// Checks that the node's next command keeps its caller, and that a job runs.
 async fn assert_writes_all(node: &Node, customer: &str) {
     assert_eq!(active(node), OLDEST_WRITTEN);
-    let sending = node.send(CreateOrder::for_customer(customer)).principal("clerk").tenant("shop");
+    let sending = node.send(CreateOrder::for_customer(customer)).principal("clerk");
     sending.await.expect("an order");
     let last = node.events().of::<OrderCreated>().backwards().page(1).await.expect("read");
-    let meta = &last.events[0].meta;
-    assert_eq!((meta.principal.as_deref(), meta.tenant.as_deref()), (Some("clerk"), Some("shop")));
+    assert_eq!(last.events[0].meta.principal.as_deref(), Some("clerk"));
 
     node.send(OrderLater(customer.to_owned())).await.expect("a job");
     Wait::secs(60).until_async("the job runs", async || count(node, customer).await == 2).await;

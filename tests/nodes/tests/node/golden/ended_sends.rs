@@ -27,7 +27,7 @@ impl Repeats {
 
 async fn start(builder: Builder) -> Node {
     let data = DataDir::new("/data").segment_bytes(4096);
-    builder.name("golden").data_dir(data).start().await.expect("it starts")
+    builder.separate_tenants().name("golden").data_dir(data).start().await.expect("it starts")
 }
 
 fn write(golden: &Path) {
@@ -54,7 +54,7 @@ fn write(golden: &Path) {
         });
         saga.await.expect("sent");
         host.sleep(30 * SECOND).await;
-        node.letters().discard("send:mail/2").await.expect("discarded");
+        node.letters().discard("send:mail/2%@acme").await.expect("discarded");
         server.transact(&node, |tx| tx.unsend(&("mail", 3))).await.expect("removed");
         host.sleep(30 * SECOND).await;
         node.shutdown().await;
@@ -85,7 +85,7 @@ fn stored_statuses_are_kept_for_their_time_and_each_failure_is_marked_once() {
         for (invoice, status) in &statuses {
             assert_eq!(state(&node, *invoice).await.as_ref(), Some(status), "{invoice}");
         }
-        assert_eq!(node.sends().state::<Dun>(&("dun", 5)).await, Ok(Some(SendState::SagaBegun)));
+        assert_eq!(state_of::<Dun>(&node, ("dun", 5)).await, Some(SendState::SagaBegun));
 
         // The waiting send is rejected too. It gets no mark, because a failure event has caused it.
         assert_eq!(server.invoices(), [REJECTED]);

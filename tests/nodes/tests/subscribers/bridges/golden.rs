@@ -108,7 +108,7 @@ struct Registry;
 #[service]
 impl Registry {
     async fn register(&self, _cmd: Register, tx: &mut Tx) -> Answer<catga::Personal<u32>> {
-        Ok(tx.person(&17).await?.encrypt(&30)?)
+        Ok(tx.numbered_person(&17).await?.encrypt(&30)?)
     }
 }
 

@@ -353,7 +353,7 @@ struct Names;
 #[service]
 impl Names {
     async fn name(&self, cmd: Name, tx: &mut Tx) -> Answer<()> {
-        let name = tx.person(&1).await?.encrypt(&cmd.name)?;
+        let name = tx.numbered_person(&1).await?.encrypt(&cmd.name)?;
         tx.append(Named { account: 1, name });
         Ok(())
     }

@@ -105,25 +105,25 @@ fn a_linearizable_read_on_a_lagging_node_waits_for_the_newest_order() {
 }
 
 #[test]
-fn after_catch_up_the_states_of_a_lagging_node_have_the_newest_change() {
+fn outside_a_query_the_states_of_a_lagging_node_have_the_newest_change() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
         let [leader, lagging, _third] = cluster.start_all(|_| shop()).await;
         let orders = lagging.states::<Order>();
-        let cents = async || orders.get(&1).await.expect("it is read").map(|order| order.cents);
         place(&leader, 1, "ann", 5).await;
         // The indexes store the state that is about to become stale.
         host.sleep(Duration::from_secs(1)).await;
         cluster.log().set_lagging(1, true);
         edit(&leader, 1, Change::Cents(6)).await;
-        assert_eq!(cents().await, Some(5));
-        lagging.catch_up().await.expect("it catches up");
-        assert_eq!(cents().await, Some(6));
-        assert_eq!(orders.by(Order::CENTS).is(6).count().await, Ok(1));
+        let stale = lagging.ask(GetOrder(Of::Caller, 1)).await.expect("answered");
+        assert_eq!(stale.map(|order| order.cents), Some(5));
+        assert_eq!(orders.get(&1).await.expect("it is read").map(|order| order.cents), Some(6));
+        edit(&leader, 1, Change::Cents(7)).await;
+        assert_eq!(orders.by(Order::CENTS).is(7).count().await, Ok(1));
 
         cluster.log().isolate(1);
-        edit(&leader, 1, Change::Cents(7)).await;
-        let refusal = lagging.catch_up().await.expect_err("no leader confirms its position");
+        edit(&leader, 1, Change::Cents(8)).await;
+        let refusal = orders.get(&1).await.expect_err("no leader confirms its position");
         assert!(refusal.is_retryable(), "{refusal}");
     });
 }

@@ -4,7 +4,8 @@
 
 use std::fs;
 
-use catga::DataDir;
+use catga::{Context, DataDir};
+use catga_core::CurrentCall;
 use catga_tests::{load_disk, save_disk};
 
 use super::*;
@@ -31,26 +32,28 @@ struct Queries(catga::States<Stored>);
 #[service]
 impl Queries {
     async fn open(&self, _query: OpenOfAnn) -> Answer<Vec<u32>> {
-        Ok(listed!(self.0.by(Stored::OPEN_CUSTOMER).is("ann")))
+        Ok(ids(&self.0.by(Stored::OPEN_CUSTOMER).is("ann").take(10).await?))
     }
 }
 
-async fn start_stored(host: &Arc<VirtualHost>) -> Node {
-    let builder = commands().separate_tenants().service(|wiring| Queries(wiring.states()));
+async fn start_stored(host: &Arc<VirtualHost>, builder: Builder) -> Node {
+    let builder = builder.service(|wiring| Queries(wiring.states()));
     start_in(host, builder, DataDir::new("/data").segment_bytes(4096)).await
 }
 
 /// Writes a data directory whose last event is not in the files of the indexes, and a cursor.
 fn write(golden: &Path) {
     run_one_build(async |host| {
-        let node = start_stored(&host).await;
-        place_four(&node).await;
+        place_four(&start_stored(&host, commands()).await).await;
+        let node = start_stored(&host, commands().separate_tenants()).await;
         node.send(placing(5, "ann", -7)).tenant("north").await.expect("placed");
         node.send(placing(6, "ann", 300)).tenant("south").await.expect("placed");
-        save_indexes(&host, &node).await;
+        let mut north = Context::default();
+        north.tenant = Some("north".into());
+        CurrentCall::of(&north).scope(save_indexes(&host, &node)).await;
         cancel(&node, 1).await;
-        let page =
-            node.states::<Stored>().by(Stored::STATUS_AND_CENTS).page(&page_after(None, 2)).await;
+        let list = node.states::<Stored>().all_tenants().by(Stored::STATUS_AND_CENTS);
+        let page = list.page(&page_after(None, 2)).await;
         let cursor = page.expect("a page").next.expect("more pages");
         node.shutdown().await;
 
@@ -66,15 +69,22 @@ fn check(golden: &Path) -> bool {
         load_disk(&host, golden).await;
 
         FOLDED_ORDERS.set(0);
-        let node = start_stored(&host).await;
-        assert_eq!(node.ask(OpenOfAnn {}).await, Ok(vec![4, 5, 6]));
-        assert_eq!(node.ask(OpenOfAnn {}).tenant("south").await, Ok(vec![6]));
-        let list = node.states::<Stored>().by(Stored::STATUS_AND_CENTS);
+        let node = start_stored(&host, commands().separate_tenants()).await;
+        let orders = node.states::<Stored>().all_tenants();
+        assert_eq!(listed!(orders.by(Stored::OPEN_CUSTOMER).is("ann")), [4, 5, 6]);
+        let list = orders.by(Stored::STATUS_AND_CENTS);
         assert_eq!(listed!(list.clone()), [5, 4, 2, 6, 3, 1]);
         let cursor = fs::read_to_string(golden.join("cursor.txt")).expect("a file");
         let page = list.page(&page_after(Some(cursor), 2)).await.expect("a page");
         assert_eq!(ids(&page.items), [2, 6]);
-        FOLDED_ORDERS.get() == 0
+        let is_continued = FOLDED_ORDERS.get() == 0;
+
+        let open_in = async |tenant| node.ask(OpenOfAnn {}).tenant(tenant).await;
+        assert_eq!(fault(open_in("south").await).code(), FaultCode::WrongState);
+        node.tenants().assign_all("north").await.expect("assigned");
+        assert_eq!(open_in("north").await, Ok(vec![4, 5]));
+        assert_eq!(open_in("south").await, Ok(vec![6]));
+        is_continued
     })
 }
 

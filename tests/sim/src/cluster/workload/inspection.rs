@@ -19,9 +19,9 @@ use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, ParcelWork, SERVE_WAIT, check_appends, check_delivery_order,
     check_failures, check_history_of, check_model, check_no_secret, check_order, check_people,
-    check_refusals, check_repeated, check_steps, check_tickets, check_timers, check_views,
-    missing_delivery, missing_effect, missing_reaction, missing_receipt, open_work,
-    unexplained_finding,
+    check_refusals, check_repeated, check_steps, check_tenants, check_tickets, check_timers,
+    check_views, missing_delivery, missing_effect, missing_reaction, missing_receipt,
+    missing_reminder, open_work, unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -89,6 +89,7 @@ impl Inspection<'_> {
             self.ok_within(wait, || self.pending_forgetting()).await??;
             simulation.host.sleep(COMPACTION_TIME).await;
         }
+        self.run.wait_for_answers(Box::pin(check_tenants(self.run.nodes(), world))).await?;
         let erased = self.answers.requests.iter().filter_map(|answered| match answered {
             (Request::Erase { person }, Response::Done(_)) => Some(*person),
             _ => None,
@@ -171,6 +172,9 @@ impl Inspection<'_> {
         requests.retain(|(request, _)| self.restored_ms().is_none() || is_listed(request));
         if let Some(request) = missing_effect(&history, &requests) {
             return Err(format!("{request:?} has no effect"));
+        }
+        if let Some(booking) = missing_reminder(&history) {
+            return Err(format!("the job of {booking:?} has not run for its tenant"));
         }
         let is_due = |fact| matches!(fact, Fact::Scheduled(at) if at >= second);
         if world.has(Feature::Schedules) && !history.facts().iter().any(|it| is_due(it.fact)) {

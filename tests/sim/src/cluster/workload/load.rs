@@ -8,7 +8,7 @@ use futures_util::future::{join, join_all, join5};
 
 use super::backups::{self, MadeBackup};
 use super::{WorkloadRun, contention, listings};
-use crate::invariants::AnsweredAppend;
+use crate::invariants::{AnsweredAppend, check_locker};
 use crate::workload::exports;
 use crate::workload::features::{Feature, Features};
 use crate::workload::fulfilment::client::{AnsweredOrder, FulfilmentClient};
@@ -18,6 +18,7 @@ use crate::workload::parcels::MoveParcels;
 use crate::workload::passes::IssuedPass;
 use crate::workload::pauses::pause_each;
 use crate::workload::requests::{Request, Response};
+use crate::workload::tenants::TENANTS;
 
 /// The average time between two orders, two alarms, and two requests that move parcels.
 const ORDER_INTERVAL_MS: u64 = 200;
@@ -33,6 +34,9 @@ const CONTEST_INTERVAL_MS: u64 = 200;
 
 /// The average time between two exports.
 const EXPORT_INTERVAL_MS: u64 = 300;
+
+/// The time between two lockers that both tenants want.
+const LOCKER_INTERVAL_MS: u64 = 1_000;
 
 const BACKUPS: usize = 3;
 
@@ -124,7 +128,8 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         })
     });
     let sends = join(alarms, join_all(exports));
-    let unanswered = join5(sends, pauses, contenders, parcels, lists);
+    let checked = join(lists, use_lockers(run, ticks));
+    let unanswered = join5(sends, pauses, contenders, parcels, checked);
     let appends = count(Feature::Appends, ms / CONTEST_INTERVAL_MS).flat_map(|pair| {
         let at = ticks.mul_f64(rng.f64());
         [2 * pair, 2 * pair + 1].map(|token| Box::pin(append(run, token, at, rng.fork())))
@@ -146,6 +151,24 @@ async fn move_parcels(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) {
         })
     });
     join_all(moves).await;
+}
+
+async fn use_lockers(run: WorkloadRun<'_>, ticks: Duration) {
+    let world = run.world();
+    if !world.has(Feature::Accounts) {
+        return;
+    }
+    let clients = (0..ticks.as_millis() as u64 / LOCKER_INTERVAL_MS).flat_map(|number| {
+        TENANTS.map(|tenant| {
+            Box::pin(async move {
+                world.host.sleep(Duration::from_millis(number * LOCKER_INTERVAL_MS)).await;
+                if let Err(violation) = check_locker(number, tenant, run.nodes(), world).await {
+                    world.oracle.report_violation(violation);
+                }
+            })
+        })
+    });
+    join_all(clients).await;
 }
 
 async fn append(run: WorkloadRun<'_>, token: u64, at: Duration, mut rng: Rng) -> AnsweredAppend {

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use catga_core::secret_fields::with_passwords;
-use catga_core::{Fault, FaultCode, Format, Request, encoded, read_back};
+use catga_core::{Decryption, Fault, FaultCode, Format, Request, encoded, read_back};
 use catga_journal::failpoints::Failpoint;
 use serde_json::Value;
 
@@ -46,14 +46,19 @@ pub(super) fn to_payload<M: Request>(
     }
     if !is_current {
         let upcast = CommandSchemas::of::<M>().command.upcast(Some(headers.version), &body);
-        return upcast.map_err(|error| malformed::<M>(&error));
+        body = upcast.map_err(|error| malformed::<M>(&error))?;
     }
 
     // Decoded only as a check, so that a malformed request fails before anything is recorded under its key.
-    M::Format::decode_stored::<M>(&body).map_err(|error| malformed::<M>(&error))?;
+    let (decoded, has_personal) =
+        Decryption::watch_in(|| M::Format::decode_stored::<M>(&body).map(drop));
+    decoded.map_err(|error| malformed::<M>(&error))?;
+    if has_personal && !headers.accepts_personal {
+        return Err(personal_refused(M::NAME));
+    }
     // Report any field that this release does not know and therefore ignores. JSON needs no such check, since
     // `from_json` has already rejected unknown fields.
-    if !headers.is_json {
+    if is_current && !headers.is_json {
         peer_fields::check_command::<M>(node, &body);
     }
     Ok(body)
@@ -73,6 +78,14 @@ fn from_json<M: Request>(json: &[u8]) -> Result<Bytes, Fault> {
     // Serialization normally leaves out a `Password`. Keep it here, since this payload goes to the handler.
     let read = with_passwords(|| read_back::<M::Format, M>(&message));
     read.map(|read| read.bytes).map_err(|error| error.fault(format_args!("`{}`", M::NAME)))
+}
+
+#[cold]
+fn personal_refused(name: &str) -> Fault {
+    Fault::denied(format!(
+        "`{name}` has a `Personal`, which could be that of any person; send the plain value, or add \
+         `.people()` to the export if its callers may read all personal data"
+    ))
 }
 
 /// The fault for a body that cannot be decoded as an `M`.

@@ -69,8 +69,8 @@ impl Author for CommandAuthor<'_, '_, '_> {
         gate.admit_tx(&run.call, tx, self.answer.is_ok()).await.map_err(Unproposed::NotAdmitted)
     }
 
-    fn ran_ahead(&self) -> bool {
-        self.attempt.reader.ran_ahead()
+    async fn wait_for_start_state(&self) {
+        self.attempt.reader.wait_for_start_state().await;
     }
 
     async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), Unproposed> {

@@ -5,7 +5,7 @@ use std::mem::take;
 use std::sync::Arc;
 
 use catga_core::saga::StepResult;
-use catga_core::{EncodedRejection, Failure, Fault};
+use catga_core::{Context, EncodedRejection, Failure, Fault};
 use catga_engine::{Effect, RecordedAnswer};
 use catga_journal::RecordedOutcome;
 
@@ -30,16 +30,21 @@ impl CommandAuthor<'_, '_, '_> {
     /// Builds the effect from `draft` and proposes it. The next commands on its streams may then run on the resulting
     /// state, without waiting for the verdict.
     ///
+    /// `context` is that of the transaction, with the tenant for which it has acted.
+    ///
     /// Not async, so that the large effect is not stored in the future of the command.
-    pub(super) fn propose(&mut self, draft: Draft) -> Result<Proposed, Unproposed> {
+    pub(super) fn propose(
+        &mut self,
+        draft: Draft,
+        context: &Context,
+    ) -> Result<Proposed, Unproposed> {
         let run = &mut *self.attempt.run;
         let path = run.path;
         let commands = &*path.commands;
 
         let Writes { events, records, conditions } = draft.writes;
         let answer = take(&mut self.recorded);
-        let mut effect =
-            commands.committer.effect(&run.call, run.context, answer, events, conditions);
+        let mut effect = commands.committer.effect(&run.call, context, answer, events, conditions);
         effect.records = records;
         add_receipt(run.context, &mut effect);
         path.handled.add_to(&commands.node, path.name, &mut effect);

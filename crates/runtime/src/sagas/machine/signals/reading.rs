@@ -18,8 +18,10 @@ use catga_journal::{Filter, Journal};
 use super::renewal::renew_waits;
 use super::{Signals, WaitKey, matcher_of};
 use crate::base::job_error::JobError;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::catalog::AttemptResult;
 use crate::command::stored::unreadable;
+use crate::command::streams::tenants::is_built_in;
 use crate::sagas::machine::attempts::UnrecordedResult;
 use crate::sagas::machine::event_wait::EventWait;
 use crate::sagas::records::event::{EventCursor, SagaChange};
@@ -273,6 +275,8 @@ impl Signals {
             // Check whether an earlier release has recorded the awaited events in another stream, where this wait would
             // miss them.
             let stream = StreamName::from_stored(plan.target.as_str());
+            let stream =
+                commands.streams.stream_of_wait(stream, began.context.tenant.as_deref()).await?;
             let event_type = (matcher.shape)().id;
             if let Some(name_collisions) = name_collisions
                 && let Some(check) =
@@ -297,8 +301,12 @@ impl Signals {
         step: u32,
         event: RecordedEvent,
     ) -> Result<StepResult, Fault> {
-        let tenant = saga.history.began.context.tenant.as_deref();
-        match scheduler.commands.streams.tenants.admit_event(&event.meta, tenant).await {
+        // The saga has named this stream of Catga's own, so it may have what the program or an operator has recorded.
+        let is_of_no_tenant =
+            event.meta.tenant.is_none() && is_built_in(event.meta.stream.category());
+        let tenant = saga.history.began.context.tenant.as_deref().map(Into::into);
+        let scope = if is_of_no_tenant { TenantScope::All } else { TenantScope::Of(tenant) };
+        match scheduler.commands.streams.tenants.admit_event(&event.meta, &scope).await {
             Ok(()) => Ok(StepResult::Event(Box::new(event))),
             Err(fault) if fault.code() == FaultCode::Denied => {
                 self.stream_ends.insert(step, event.meta.at);

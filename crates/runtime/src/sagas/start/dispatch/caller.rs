@@ -3,7 +3,7 @@
 //! | phase | what happens | the call ends here if |
 //! |---|---|---|
 //! | admit | the key and the node's load are checked | the key is too long, or the node is overloaded or stopping |
-//! | begin | the first effect is committed, unless the saga exists | the key was used with another payload or tenant |
+//! | begin | the first effect is committed, unless the saga exists | the key was used with another payload |
 //! | wait | the call waits for the recorded answer | the deadline passes or the node drains: `saga-running` |
 //! | show | the call waits briefly until the views have the saga's effects | always, with the answer |
 //!
@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, EncodedCommand, Fault, FaultCode, MessageId, Outcome, Report, Request};
+use catga_core::{Context, EncodedCommand, Fault, FaultCode, MessageId, Report, Request};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -21,7 +21,7 @@ use super::progress::{Input, Progress};
 use super::{KEY_BYTES_MAX, called_by_job};
 use crate::base::context::check_incarnation;
 use crate::base::race::unless;
-use crate::command::admission::call_context::{check_tenant, tenant_outside_key_scope};
+use crate::command::admission::call_context::idempotency_key;
 use crate::command::admission::job_keys::{JobMark, is_job};
 use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
 use crate::command::commit::Writes;
@@ -81,8 +81,9 @@ impl<'a> Caller<'a> {
             let hashes = PayloadHashes::default();
             // Under overload, reject only a call that would begin a saga. If the call joins a saga, that saga may have
             // run already.
+            let key = idempotency_key(&command.name, context);
             if let Some(overload) =
-                commands.admission.reason_to_shed_call(&command.name, hashes, context)
+                commands.admission.reason_to_shed_call(key.as_ref(), hashes, context)
                 && self.would_begin_saga(&command.name, input).await?
             {
                 return Err(commands.admission.reject(&command.name, overload));
@@ -114,13 +115,6 @@ impl<'a> Caller<'a> {
             // Count a side effect for the calling handler, if any: from here on, the steps run even if this call fails.
             catga_core::count_side_effects(1);
 
-            // `begin` returns an offer only if this call began the saga. Without one, another tenant's call may have
-            // begun it.
-            let may_be_foreign = offer.is_none() && tenant_outside_key_scope(context).is_some();
-            if may_be_foreign {
-                Box::pin(self.check_tenant(&id)).await?;
-            }
-
             // Free the admission slot before waiting. The saga's steps need those slots of `limits.in_flight`
             // themselves.
             drop(call);
@@ -134,10 +128,6 @@ impl<'a> Caller<'a> {
                 saga_keys::report_overlap(&commands.node, key);
             }
             let AnswerWithOffset { answer, offset } = answered?;
-            if may_be_foreign {
-                // Check again: at the first check, this node may not have applied the saga's start yet.
-                Box::pin(self.check_tenant(&id)).await?;
-            }
             if let Some(job) = &job {
                 Box::pin(called_by_job::note_answer(job, journal, &id)).await?;
             }
@@ -157,7 +147,7 @@ impl<'a> Caller<'a> {
     fn check_context(&self) -> Result<(), Fault> {
         let Context { key, after, .. } = self.context;
         let owner = self.context.owner_of_key();
-        let bytes = key.as_deref().map_or(0, str::len) + owner.map_or(0, str::len);
+        let bytes = key.as_deref().map_or(0, str::len) + owner.map_or(0, |owner| owner.len());
         if bytes > KEY_BYTES_MAX {
             return Err(Fault::invalid(format!(
                 "the key and the principal of a saga have {bytes} bytes, and the limit is {KEY_BYTES_MAX}"
@@ -182,21 +172,7 @@ impl<'a> Caller<'a> {
         let context = self.context;
         let generated = || SagaId::key_of_call(journal.incarnation(), call_id).into();
         let key = context.key.clone().unwrap_or_else(generated);
-        if SagaId::has_empty_principal(context) {
-            // Such a saga may be stored under its former id. Read the journal to find out which id applies.
-            return Box::pin(SagaId::of_empty_principal(command, &key).stored(journal)).await;
-        }
-        Ok(SagaId::new(command, &key, context.owner_of_key()))
-    }
-
-    /// Rejects the call if the saga `id` belongs to another tenant.
-    async fn check_tenant(&self, id: &SagaId) -> Result<(), Fault> {
-        let saga = Instance::load(self.sagas.scheduler.journal(), id).await;
-        let saga = saga.map_err(|fault| fault.with_outcome(Outcome::Unknown))?;
-        let Some(saga) = saga else { return Ok(()) };
-        let tenant = saga.history.began.context.tenant.as_deref();
-        let command = id.parts().command;
-        check_tenant(&self.sagas.scheduler.node, &command, self.context, tenant)
+        SagaId::of_key(journal, command, &key, context).await
     }
 
     /// Commits the effect that begins the saga `id`. It is no error if another call has begun the saga first.
@@ -220,7 +196,8 @@ impl<'a> Caller<'a> {
         };
 
         let began = RunStart {
-            id_salt: commands.saga_salt.get(&commands.node).await?,
+            id_key: commands.secrets.for_saga(id.stream()).await?,
+            id_salt: commands.node.saga_id_salt.unwrap_or(0),
             id_shard: commands.node.shard_of_saga_ids().await?,
             input: command.into(),
             context: StoredContext::new(self.context, call.id),

@@ -162,7 +162,7 @@ impl FailedMessage {
         if let Ok(Self { person: Some(id), .. }) = Self::of(event) {
             // Take only the event from `person_erased`. Its records would also erase all stored error texts, which only
             // the erasure of a real person requires.
-            let (erased, _records) = person_erased(&id, "the message was discarded");
+            let (erased, _records) = person_erased(&id, None, "the message was discarded");
             writes.events.push(erased);
             writes.records.push(key_record(&id, Bytes::new()));
         }

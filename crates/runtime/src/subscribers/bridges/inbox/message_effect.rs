@@ -15,7 +15,7 @@ use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
 use crate::command::sends::ids::check_unused;
-use crate::command::sends::names::check_replaced;
+use crate::command::sends::names::{check_replaced, give_owners};
 use crate::command::sends::{SendOrigin, report_forbidden};
 
 /// Everything that the effect of a message needs, apart from the command. It is used for one attempt.
@@ -93,19 +93,25 @@ impl MessageEffect<'_> {
 
         if let Some(command) = command {
             let is_saga = handlers.catalog.is_saga(&command.name);
-            let mut sends = [StagedSend::Send {
+            let mut sends = vec![StagedSend::Send {
                 command: command.clone(),
                 due: Due::NOW,
                 name: None,
                 key: if is_saga { saga_key.map(str::to_owned) } else { None },
                 concurrency: None,
                 policy,
+                tenant: None,
             }];
             let mut replaced = None;
             if let Some(json) = row_options {
                 apply_row_options(json, commands.node.host.wall_ms(), &mut sends[0])?;
-                let check = check_replaced(&commands.node, context, &sends, None, false);
-                replaced = Some(Box::pin(check).await);
+                if commands.node.has_tenants() {
+                    writes
+                        .conditions
+                        .extend(Box::pin(give_owners(&commands.node, context, &mut sends)).await?);
+                }
+                replaced =
+                    Some(Box::pin(check_replaced(&commands.node, context, &sends, None)).await?);
             }
             // Fail if the id of the send is already in use. The inbox remembers message ids only for a limited time, so
             // an earlier message may have had the same id, and hence the same `origin`.

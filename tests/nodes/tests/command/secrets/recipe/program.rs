@@ -107,7 +107,6 @@ impl Accounts {
 
     async fn mail_link(&self, MailLink { email }: MailLink) -> Answer<()> {
         let node = self.node.get()?;
-        node.catch_up().await?;
         let generation = self.accounts.get(&email).await?.map_or(0, |account| account.generation);
         let token = new_token()?;
         node.send(Issue { hash: sha256(&token), purpose: Purpose::Link, email: email.clone(), generation }).await?;
@@ -135,7 +134,6 @@ impl Accounts {
     async fn log_in(&self, cmd: LogIn) -> Answer<String, Rejection> {
         let node = self.node.get()?;
         let email = cmd.email.to_ascii_lowercase();
-        node.catch_up().await?;
         let account = self.accounts.get(&email).await?;
         let verified = with_argon2(move |argon2| {
             let password = normalized(&cmd.password);
@@ -180,8 +178,6 @@ impl Accounts {
 }
 
 async fn by_session(node: Node, token: String) -> Result<Principal, AuthenticationError> {
-    // Another node may just have recorded a login, a logout or a new password.
-    node.catch_up().await?;
     let ended = || AuthenticationError::invalid("the session has ended: log in again");
     let ticket = node.states::<Ticket>().get(&sha256(&token)).await?;
     let ticket = ticket.filter(|ticket| ticket.purpose == Purpose::Session).ok_or_else(ended)?;

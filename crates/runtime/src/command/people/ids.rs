@@ -1,0 +1,130 @@
+//! Finds the id under which a tenant's person is stored.
+//!
+//! The customer 17 of `acme` is `customer/17%@acme`. Earlier releases have stored people without their tenant. Such a
+//! person belongs to the owner of the person's stream, like an aggregate.
+
+use std::sync::Arc;
+
+use catga_core::{Fault, StreamName, is_of_blind_index, owned_name, person_record, split_owner};
+
+use super::keys::RecordedPerson;
+use crate::command::streams::Streams;
+
+impl Streams {
+    /// The stored id of the person whom a transaction of `tenant` calls `id`.
+    pub(crate) async fn person_to_use(
+        &self,
+        id: &Arc<str>,
+        tenant: Option<&str>,
+    ) -> Result<Arc<str>, Fault> {
+        if !self.people_have_tenants() || is_of_blind_index(id) {
+            return Ok(Arc::clone(id));
+        }
+        if let Some(tenant) = tenant {
+            return self.person_of_tenant(id, tenant).await.map(Into::into);
+        }
+        if self.tenants.owner(&person_record(id)).await? == Some(None) {
+            return Ok(Arc::clone(id));
+        }
+        Err(Fault::denied(
+            "a person belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first, or declare \
+             `.person_ids_are_global()` on the builder",
+        ))
+    }
+
+    /// The stored id of the person whom an erasure of `tenant` calls `id`.
+    pub(crate) async fn person_to_erase(
+        &self,
+        id: &str,
+        tenant: Option<&str>,
+    ) -> Result<String, Fault> {
+        self.node.check_tenant(tenant)?;
+        // An operator may give the stored id, which names its tenant.
+        let (_, named_tenant) = split_owner(id);
+        if named_tenant.is_some() {
+            return Ok(id.to_owned());
+        }
+        if let Some(tenant) = tenant {
+            let owned = owned_name(id, tenant);
+            // The tenant may have got its own person before the program declared its ids global.
+            let is_global = !self.people_have_tenants() && !self.has_key(&owned).await?;
+            return if is_global {
+                Ok(id.to_owned())
+            } else {
+                self.person_of_tenant(id, tenant).await
+            };
+        }
+
+        let prefix = person_record(&owned_name(id, ""));
+        if self.node.has_tenants()
+            && !self
+                .node
+                .journal
+                .records(prefix.as_str(), prefix.as_str(), 1)
+                .await?
+                .records
+                .is_empty()
+        {
+            let message = format!(
+                "a tenant has a person `{id}`, and the erasure names no tenant; add `.tenant(…)` to its call, or \
+                 `--tenant` to the command"
+            );
+            return Err(Fault::invalid(message).of_call());
+        }
+        Ok(id.to_owned())
+    }
+
+    /// The stream in which a saga of `tenant` finds the events of `stream`. It differs only for a person of that tenant.
+    pub(crate) async fn stream_of_wait(
+        &self,
+        stream: StreamName,
+        tenant: Option<&str>,
+    ) -> Result<StreamName, Fault> {
+        if let Some(tenant) = tenant
+            && self.people_have_tenants()
+            && let Some(id) = stream.as_str().strip_prefix(person_record("").as_str())
+            && self
+                .tenants
+                .owner(&stream)
+                .await?
+                .is_none_or(|owner| owner.is_some_and(|owner| *owner != *tenant))
+        {
+            return Ok(person_record(&owned_name(id, tenant)));
+        }
+        Ok(stream)
+    }
+
+    /// The tenant of the person with this stored `id`.
+    pub(crate) async fn tenant_of_person(&self, id: &str) -> Result<Option<Arc<str>>, Fault> {
+        match split_owner(id) {
+            (_, Some(tenant)) => Ok(Some(tenant.into())),
+            _ if self.people_have_tenants() => {
+                Ok(self.tenants.owner(&person_record(id)).await?.flatten())
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn person_of_tenant(&self, id: &str, tenant: &str) -> Result<String, Fault> {
+        let owned = owned_name(id, tenant);
+        match self.tenants.owner(&person_record(id)).await? {
+            Some(Some(owner)) if *owner == *tenant => Ok(id.to_owned()),
+            None | Some(Some(_)) => Ok(owned),
+            Some(None) if self.has_key(&owned).await? => Ok(owned),
+            // An erased person stays erased for each tenant that might be its owner.
+            Some(None) if !self.has_key(id).await? => Ok(id.to_owned()),
+            Some(None) => Err(Fault::denied(format!(
+                "the person `{id}` belongs to no tenant; give it one with `node.tenants()`, or declare \
+                 `.person_ids_are_global()` on the builder"
+            ))),
+        }
+    }
+
+    async fn has_key(&self, id: &str) -> Result<bool, Fault> {
+        Ok(matches!(self.people.recorded_person(id).await?, RecordedPerson::Known { .. }))
+    }
+
+    fn people_have_tenants(&self) -> bool {
+        self.node.has_tenants() && !self.people.ids_are_global
+    }
+}

@@ -1,0 +1,153 @@
+//! Discards the jobs of a tenant, cancels its sagas and erases its people, in this journal.
+//!
+//! The tenant of a job or a saga is read from its recorded context, since its name need not have it.
+
+use catga_core::{Context, CurrentCall, Fault, StreamName, split_owner};
+use futures_util::future::join_all;
+
+use super::scan::StreamScan;
+use super::separated_person;
+use crate::base::stored_texts::cancel_reason;
+use crate::command::Commands;
+use crate::command::commit::Writes;
+use crate::command::people::erase_stored;
+use crate::command::people::keys::RecordedPerson;
+use crate::sagas::records::instance::Instance;
+use crate::sagas::{SagaId, SagaRecord};
+use crate::scheduler::conflicts::Conflicts;
+use crate::scheduler::listing::RecordScan;
+use crate::sends::SendRecord;
+use crate::sends::stored::StoredSend;
+use crate::{sagas, sends};
+
+/// The most jobs or sagas that one effect changes, and the most people who are erased concurrently.
+const BATCH: usize = 64;
+
+/// Returns the number of discarded jobs.
+pub(super) async fn discard_jobs(commands: &Commands, tenant: &str) -> Result<u64, Fault> {
+    let journal = commands.node.current_journal().await?;
+    let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+    let mut names = Vec::new();
+    let mut discarded = 0;
+    while let Some(send) = scan.next::<SendRecord>().await? {
+        if send.record.context.tenant.as_deref() == Some(tenant) {
+            names.push(send.name);
+        }
+        if names.len() == BATCH {
+            discarded += discard_batch(commands, &names, tenant).await?;
+            names.clear();
+        }
+    }
+    Ok(discarded + discard_batch(commands, &names, tenant).await?)
+}
+
+/// Reads the jobs again for each attempt, since workers keep changing them.
+async fn discard_batch(commands: &Commands, names: &[String], tenant: &str) -> Result<u64, Fault> {
+    let mut conflicts = Conflicts::default();
+    loop {
+        let journal = commands.node.current_journal().await?;
+        let mut writes = Writes::default();
+        let mut discarded = 0;
+        for name in names {
+            if let Some(mut send) = StoredSend::read(journal, name).await?
+                && send.record.context.tenant.as_deref() == Some(tenant)
+            {
+                writes.append(send.discarding(&commands.node));
+                discarded += 1;
+            }
+        }
+        if discarded == 0 || !conflicts.must_repeat(commands.request_side_effect(writes).await)? {
+            return Ok(discarded);
+        }
+    }
+}
+
+/// Returns the number of open sagas. Those that have answered only compensate, and need no cancel.
+pub(super) async fn cancel_sagas(
+    commands: &Commands,
+    tenant: &str,
+    reason: &str,
+) -> Result<u64, Fault> {
+    let journal = commands.node.current_journal().await?;
+    let reason = cancel_reason::private(reason);
+    let mut scan = RecordScan::new(journal, sagas::PREFIX, "");
+    let mut writes = Writes::default();
+    let mut open = 0_usize;
+    while let Some(scanned) = scan.next::<SagaRecord>().await? {
+        let id = SagaId::of_job(&scanned.name);
+        let Some(saga) = Instance::load(journal, &id).await? else { continue };
+        if saga.has_ended() || saga.history.began.context.tenant.as_deref() != Some(tenant) {
+            continue;
+        }
+        if saga.history.answer().is_none() {
+            id.cancel(&reason, commands, &mut writes);
+        }
+        open += 1;
+        if open.is_multiple_of(BATCH) {
+            commit_cancels(commands, std::mem::take(&mut writes)).await?;
+        }
+    }
+    commit_cancels(commands, writes).await?;
+    Ok(open as u64)
+}
+
+async fn commit_cancels(commands: &Commands, writes: Writes) -> Result<(), Fault> {
+    if writes.records.is_empty() { Ok(()) } else { commands.request_side_effect(writes).await }
+}
+
+/// Returns the number of erased people.
+pub(super) async fn erase_people(
+    commands: &Commands,
+    tenant: &str,
+    reason: &str,
+) -> Result<u64, Fault> {
+    let mut scan = StreamScan::of_people(&commands.node);
+    let mut ids = Vec::new();
+    let mut erased = 0;
+    while let Some(stream) = scan.next().await? {
+        if let Some(id) = separated_person(commands, &stream)
+            && belongs_to(commands, &stream, id, tenant).await?
+            && matches!(commands.people.recorded_person(id).await?, RecordedPerson::Known { .. })
+        {
+            ids.push(id.to_owned());
+        }
+        if ids.len() == BATCH {
+            erased += erase_batch(commands, &ids, tenant, reason).await?;
+            ids.clear();
+        }
+    }
+    Ok(erased + erase_batch(commands, &ids, tenant, reason).await?)
+}
+
+/// True if `tenant` owns the person with this `stream` and stored `id`.
+async fn belongs_to(
+    commands: &Commands,
+    stream: &StreamName,
+    id: &str,
+    tenant: &str,
+) -> Result<bool, Fault> {
+    if let (_, Some(owner)) = split_owner(id) {
+        return Ok(owner == tenant);
+    }
+    let owner = commands.streams.tenants.owner(stream).await?.flatten();
+    Ok(owner.as_deref() == Some(tenant))
+}
+
+async fn erase_batch(
+    commands: &Commands,
+    ids: &[String],
+    tenant: &str,
+    reason: &str,
+) -> Result<u64, Fault> {
+    // Subscribers of the erasures act for this tenant, and not for that of the caller.
+    let mut context = Context::default();
+    context.tenant = Some(tenant.into());
+    let mut erasures = Vec::new();
+    for id in ids {
+        erasures.push(erase_stored(commands, id, reason));
+    }
+    for erased in CurrentCall::of(&context).scope(join_all(erasures)).await {
+        erased?;
+    }
+    Ok(ids.len() as u64)
+}
