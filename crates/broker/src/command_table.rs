@@ -1,6 +1,6 @@
 //! The port of the table of commands in the program's own database, from which an inbox takes rows.
 //!
-//! `options` has the delay, the name and the limit of a row. `postgres.sql` is the schema of the table in PostgreSQL.
+//! `options` has the tenant, the delay, the name and the limit of a row. `postgres.sql` is the schema in PostgreSQL.
 
 mod options;
 

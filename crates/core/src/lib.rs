@@ -114,7 +114,10 @@ pub use table::{
     TableStore, ToSqlValue, checked_statement, varying_sql,
 };
 #[doc(hidden)]
-pub use tenant::{check_owner, check_tenant_name, needs_tenant, owned_name, split_owner};
+pub use tenant::{
+    check_owner, check_tenant_name, needs_owner, needs_tenant, owned_name, person_needs_tenant,
+    split_owner,
+};
 #[doc(hidden)]
 pub use tx::read_state;
 pub use tx::{

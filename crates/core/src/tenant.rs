@@ -21,11 +21,17 @@ pub fn check_owner(category: &str, owner: Option<&str>, tenant: Option<&str>) ->
         (Some(_), Some(_)) => {
             Err(Fault::denied(format!("this `{category}` belongs to another tenant")))
         }
-        (None, Some(_)) => Err(Fault::denied(format!(
-            "this `{category}` belongs to no tenant; give it one with `node.tenants()`, or declare the aggregate \
-             with `.shared_by_tenants::<…>()`"
-        ))),
+        (None, Some(_)) => Err(needs_owner(category)),
     }
+}
+
+/// The refusal of a tenant's call that uses a stream of `category` without an owner.
+#[cold]
+pub fn needs_owner(category: &str) -> Fault {
+    Fault::denied(format!(
+        "this `{category}` belongs to no tenant; give it one with `node.tenants()`, or declare the aggregate with \
+         `.shared_by_tenants::<…>()`"
+    ))
 }
 
 /// The refusal of a call without a tenant that uses a stream of `category`.
@@ -35,6 +41,15 @@ pub fn needs_tenant(category: &str) -> Fault {
         "a `{category}` belongs to a tenant, and the call has none; write `.tenant(…)` on the call or the job, \
          `tx.for_tenant(…)` or `tx.for_tenant_of(…)` in the handler, or `.of_tenant(…)` or `.all_tenants()` on a read"
     ))
+}
+
+/// The refusal of a call without a tenant that uses a person.
+#[cold]
+pub fn person_needs_tenant() -> Fault {
+    Fault::denied(
+        "a person belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first, or declare \
+         `.person_ids_are_global()` on the builder",
+    )
 }
 
 /// Checks a tenant that the program has named.

@@ -169,7 +169,7 @@ impl Routes {
     /// has a token, without which it gives 404.
     ///
     /// Requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.
-    /// The messages of axum handlers have no principal, and rate limits apply per address.
+    /// Rate limits apply per address.
     ///
     /// ```
     /// # use catga_http::Routes;

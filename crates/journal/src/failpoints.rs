@@ -195,6 +195,8 @@ failpoints! {
     BucketWithoutErasures = "bucket-without-erasures",
     /// The failure event of a send is recorded in a second effect, after its dead letter.
     FailureEventApart = "failure-event-apart",
+    /// A tenant may use the stream of another.
+    OwnerUnchecked = "owner-unchecked",
 }
 
 impl Failpoint {

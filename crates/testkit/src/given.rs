@@ -223,6 +223,13 @@ impl Given {
         self
     }
 
+    /// Lets a call [without a tenant](Self::without_tenant) use people, as the builder's method of this name does.
+    #[must_use]
+    pub fn person_ids_are_global(mut self) -> Self {
+        self.past.tenants.has_global_people = true;
+        self
+    }
+
     /// Sets the correlation id of the call.
     #[must_use]
     pub fn correlation(mut self, correlation: impl Into<Arc<str>>) -> Self {

@@ -2,7 +2,8 @@ use std::sync::Arc;
 
 use catga_core::{
     Boundary, Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent,
-    SessionId, Source, Staged, StagedPerson, StreamName, StreamSlice, Timestamp,
+    SessionId, Source, Staged, StagedPerson, StreamName, StreamSlice, Timestamp, is_of_blind_index,
+    person_needs_tenant,
 };
 use catga_host::BoxFuture;
 
@@ -119,9 +120,16 @@ impl Source for PastEvents {
     fn person<'a>(
         &'a self,
         id: &'a Arc<str>,
-        _tenant: Option<&'a str>,
+        tenant: Option<&'a str>,
     ) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
-        Box::pin(async { Ok(StagedPerson { person: test_person(id), recorded: None }) })
+        let needs_tenant =
+            self.tenants.are_separate && !self.tenants.has_global_people && !is_of_blind_index(id);
+        Box::pin(async move {
+            if needs_tenant && tenant.is_none() {
+                return Err(person_needs_tenant());
+            }
+            Ok(StagedPerson { person: test_person(id), recorded: None })
+        })
     }
 
     /// A test without a node holds each lease with each token.

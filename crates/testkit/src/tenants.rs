@@ -8,6 +8,7 @@ use catga_runtime::Builder;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TenantRules {
     pub(crate) are_separate: bool,
+    pub(crate) has_global_people: bool,
     /// For each shared category of streams, the function that declares it on a node.
     shared: BTreeMap<String, fn(Builder) -> Builder>,
 }
@@ -19,9 +20,12 @@ impl TenantRules {
     }
 
     /// Makes the same declarations on a node.
-    pub(crate) fn declare(&self, builder: Builder) -> Builder {
+    pub(crate) fn declare(&self, mut builder: Builder) -> Builder {
         if !self.are_separate {
             return builder;
+        }
+        if self.has_global_people {
+            builder = builder.person_ids_are_global();
         }
         self.shared.values().fold(builder.separate_tenants(), |builder, share| share(builder))
     }

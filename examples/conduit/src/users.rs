@@ -51,7 +51,10 @@ pub struct SaveUser {
     /// The hash with which the user's session began. It is empty at a sign-up.
     hash: Private<String>,
     new_hash: Option<Private<String>>,
-    changes: UserChanges,
+    username: Option<String>,
+    email: Option<String>,
+    bio: Option<String>,
+    image: Option<String>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
@@ -130,9 +133,8 @@ impl Conduit {
         if hash != cmd.hash {
             return Err(Rejection::WrongLogin.into());
         }
-        let username = normal(cmd.changes.username.as_ref().unwrap_or(&former.username).trim());
-        let email =
-            normal(cmd.changes.email.as_ref().unwrap_or(&former.email).trim()).to_lowercase();
+        let username = normal(cmd.username.as_ref().unwrap_or(&former.username).trim());
+        let email = normal(cmd.email.as_ref().unwrap_or(&former.email).trim()).to_lowercase();
         require(username.contains(char::is_alphanumeric), "username needs a letter or a digit")?;
         require(email.contains('@'), "email is invalid")?;
         require(username.len() <= 255 && email.len() <= 255, "username or email is too long")?;
@@ -143,8 +145,8 @@ impl Conduit {
         EMAILS.claim(tx, &email, &id, taken("email")).await?;
         let hash = cmd.new_hash.unwrap_or(hash);
         require(!hash.expose().is_empty(), "password can't be empty")?;
-        let bio = cmd.changes.bio.unwrap_or(former.bio);
-        let image = cmd.changes.image.unwrap_or(former.image);
+        let bio = cmd.bio.unwrap_or(former.bio);
+        let image = cmd.image.unwrap_or(former.image);
         require(bio.len() <= 10_000 && image.len() <= 10_000, "bio or image is too long")?;
         let settings = Settings { username, email, bio, image };
         Ok(user.emit(Saved { id, settings, hash })?.into_state())
@@ -156,15 +158,17 @@ impl Conduit {
         &self,
         id: Option<Uuid>,
         hash: Private<String>,
-        mut changes: UserChanges,
+        changes: UserChanges,
     ) -> Answer<UserReply, Rejection> {
+        let UserChanges { username, email, password, bio, image } = changes;
         // The form of the settings sends an empty password to keep the former one.
-        let password = changes.password.take().filter(|password| !password.expose().is_empty());
+        let password = password.filter(|password| !password.expose().is_empty());
         let new_hash = match password {
             Some(password) => Some(hash_password(password).await?),
             None => None,
         };
-        let user = self.node.get()?.send(SaveUser { id, hash, new_hash, changes }).await?;
+        let save = SaveUser { id, hash, new_hash, username, email, bio, image };
+        let user = self.node.get()?.send(save).await?;
         self.begin_session(user).await
     }
 }

@@ -80,5 +80,16 @@ where
 /// Checks the routes, and the files for HTTPS.
 pub(super) fn check_server(application: &Application, settings: &Settings) -> Vec<MachineCheck> {
     let faults = settings.routes(application).start_faults(settings.variables());
-    faults.into_iter().map(|why| MachineCheck::new("server", Severity::Error, why)).collect()
+    let error = |why| MachineCheck::new("server", Severity::Error, why);
+    let mut checks = Vec::from_iter(faults.into_iter().map(error));
+
+    let ids = settings.routes(application).keys_without_tenant(settings.variables());
+    if !ids.is_empty() {
+        let why = format!(
+            "these API keys have no tenant, and get 403 except at routes with `.any_tenant()`: {}",
+            ids.join(", ")
+        );
+        checks.push(MachineCheck::new("server", Severity::Warning, why));
+    }
+    checks
 }

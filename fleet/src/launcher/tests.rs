@@ -173,6 +173,22 @@ fn settings_are_checked_against_the_routes_that_are_served() {
 }
 
 #[test]
+fn the_doctor_names_the_keys_without_a_tenant() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = dir.path().join("keys.toml");
+    let shop = launcher(&["shop"]).routes_of_callers(|| Routes::new("Shop"));
+    let text = format!("http.api_keys.file = '{}'", keys.display());
+    let checks_with = |caller: Principal| {
+        ApiKeys::add(&keys, &caller).expect("it is added");
+        let settings = Settings::check(&shop.application, config(&text, &[])).expect("they fit");
+        format!("{:?}", super::doctor::check_server(&shop.application, &settings))
+    };
+    assert_eq!(checks_with(Principal::new("ann")), "[]");
+    let checks = checks_with(Principal::new("bob").with_tenant("acme"));
+    assert!(checks.contains("ann") && !checks.contains("bob"), "{checks}");
+}
+
+#[test]
 fn values_are_forwarded_even_if_they_look_like_options() {
     let arguments = ["--with-parent", "--", "--with-parent"].map(OsString::from);
     assert_eq!(forwarded(arguments.into_iter()), ["--", "--with-parent"]);

@@ -33,6 +33,7 @@ pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
         Failpoint::BucketWithoutErasures,
         Failpoint::IndexKeepsFormerEntries,
         Failpoint::FailureEventApart,
+        Failpoint::OwnerUnchecked,
     ]);
     Failpoint::ALL.into_iter().chain(Failpoint::OF_CALLS).chain(later)
 }
@@ -145,6 +146,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         }
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
         Failpoint::IndexKeepsFormerEntries => "an index keeps the entries of former values",
+        Failpoint::OwnerUnchecked => "a tenant may use the stream of another",
         Failpoint::FailureEventApart => {
             "the failure event of a send is recorded in a second effect, after its dead letter"
         }

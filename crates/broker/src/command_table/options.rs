@@ -1,11 +1,11 @@
-//! The options with which a transaction has sent a row: a delay, a name and a limit of concurrency.
+//! The options with which a transaction has sent a row: a tenant, a delay, a name and a limit of concurrency.
 
 use std::num::NonZeroU32;
 
 use serde::Deserialize;
 
 /// The options of a row, from its attribute [`CommandRow::OPTIONS`](crate::CommandRow::OPTIONS). An inbox records such
-/// a row as a send with these options.
+/// a row as a send with these options, unless it has only a tenant.
 ///
 /// In a name or a key, `/` separates the parts: `remind/7` is the tuple `("remind", 7)`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -21,6 +21,8 @@ pub struct RowOptions {
     pub named: Option<String>,
     /// The key and the limit of its concurrency.
     pub concurrency: Option<(String, NonZeroU32)>,
+    /// The tenant for which the command acts.
+    pub tenant: Option<String>,
 }
 
 impl RowOptions {
@@ -30,5 +32,10 @@ impl RowOptions {
     /// When the JSON is invalid, or has an option that this release does not know.
     pub fn parse(json: &str) -> serde_json::Result<Self> {
         serde_json::from_str(json)
+    }
+
+    /// True if the row has a delay, a name or a limit, which only a send can follow.
+    pub fn needs_send(&self) -> bool {
+        self.after_ms.is_some() || self.named.is_some() || self.concurrency.is_some()
     }
 }

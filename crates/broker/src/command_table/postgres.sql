@@ -62,11 +62,12 @@ create table if not exists catga.inboxes (
 
 -- Sends a command if this transaction commits. The body is JSON, as a text.
 --
--- The name is a `varchar` here, and a `text` in the short forms below. So a call that fits both is not ambiguous.
+-- The name and the key are `varchar` here. The forms without a tenant have the key as a `text`, and the short forms
+-- also the name. So a call that fits several is not ambiguous.
 create or replace function catga.send(
-    name varchar, key text, body text,
+    name varchar, key varchar, body text,
     inbox text = null, version bigint = null, traceparent text = null, principal text = null,
-    after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null
+    after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null, tenant text = null
 ) returns void language plpgsql as $$
 declare
     sent_at timestamptz = clock_timestamp();
@@ -83,7 +84,7 @@ begin
             raise 'there is no inbox `%`', $4 using hint = 'catga.inboxes lists those that a node has started';
         end if;
     end if;
-    if num_nonnulls(after, named, concurrency, concurrency_key) > 0 then
+    if num_nonnulls(after, named, concurrency, concurrency_key, tenant) > 0 then
         -- The journal stores each `%` of a name as `%25`.
         problem = case
             when after < interval '0' then '`after` is negative'
@@ -95,6 +96,8 @@ begin
             when concurrency < 1 then '`concurrency` is below 1, so it would never run'
             when num_nonnulls(concurrency, concurrency_key) = 1
                 then '`concurrency` and `concurrency_key` need each other'
+            when tenant !~ '[^[:space:]]' or tenant ~ '[[:cntrl:]]' or octet_length(convert_to(tenant, 'UTF8')) > 255
+                then '`tenant` must be 1 to 255 bytes, not blank, without control characters'
         end;
         if problem is not null then
             raise invalid_parameter_value using message = format('cannot send `%s`: %s', $1, problem);
@@ -104,6 +107,7 @@ begin
             'sentMs', sent_ms,
             'afterMs', case when after is not null then greatest(after_ms, 0) end,
             'named', named,
+            'tenant', tenant,
             'concurrency', case when concurrency is not null
                 then json_build_array(concurrency_key, least(concurrency, 4294967295)) end
         )));
@@ -114,6 +118,32 @@ end $$;
 
 -- The same for a body that is `json`, `jsonb` or a row.
 create or replace function catga.send(
+    name varchar, key varchar, body anyelement,
+    inbox text = null, version bigint = null, traceparent text = null, principal text = null,
+    after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null, tenant text = null
+) returns void language plpgsql as $$ begin
+    perform catga.send($1, $2, to_json($3)::text, $4, $5, $6, $7, $8, $9, $10, $11, $12);
+end $$;
+
+-- The same for JSON in bytes.
+create or replace function catga.send(
+    name varchar, key varchar, body bytea,
+    inbox text = null, version bigint = null, traceparent text = null, principal text = null,
+    after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null, tenant text = null
+) returns void language plpgsql as $$ begin
+    perform catga.send($1, $2, convert_from($3, 'UTF8'), $4, $5, $6, $7, $8, $9, $10, $11, $12);
+end $$;
+
+-- The forms without a tenant. A schema without tenants has functions with these parameters, which they replace.
+create or replace function catga.send(
+    name varchar, key text, body text,
+    inbox text = null, version bigint = null, traceparent text = null, principal text = null,
+    after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null
+) returns void language plpgsql as $$ begin
+    perform catga.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, tenant => null);
+end $$;
+
+create or replace function catga.send(
     name varchar, key text, body anyelement,
     inbox text = null, version bigint = null, traceparent text = null, principal text = null,
     after interval = null, named text = null, concurrency bigint = null, concurrency_key text = null
@@ -121,7 +151,6 @@ create or replace function catga.send(
     perform catga.send($1, $2, to_json($3)::text, $4, $5, $6, $7, $8, $9, $10, $11);
 end $$;
 
--- The same for JSON in bytes.
 create or replace function catga.send(
     name varchar, key text, body bytea,
     inbox text = null, version bigint = null, traceparent text = null, principal text = null,

@@ -73,7 +73,8 @@ impl CurrentCall {
         let Some(key) = &context.key else { return Self::NONE };
         // A nested command has the keys of the program, which no caller may choose.
         let owner = context.owner_of_key().unwrap_or_default();
-        let key: Arc<str> = format!("{name} {key} {owner}").trim_end().into();
+        // With the length, no blank in a key makes it pass for that of another owner.
+        let key: Arc<str> = format!("{name} {} {key} {owner}", key.len()).trim_end().into();
 
         let mut call = Self::copy();
         call.context.key = Some(Arc::clone(&key));

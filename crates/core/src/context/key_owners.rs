@@ -7,8 +7,9 @@ use super::Context;
 /// All requests without a caller. The name is stored.
 pub const GUEST: &str = "anonymous caller";
 
-/// The principal, or else [`GUEST`], where earlier releases recorded the call as one of the program, without a principal.
-pub const FORMER_PROGRAM: &str = "guest of a principal";
+/// The client of a request without an authenticated caller: its principal, or else [`GUEST`]. Earlier releases have
+/// recorded such a call as one of the program, without a principal.
+pub const OF_CLIENT: &str = "client of the request";
 
 /// The caller that a server has authenticated.
 pub const OF_CALLER: &str = "authenticated caller";
@@ -25,12 +26,11 @@ impl Context {
     /// It is the [`qualified_principal`](Self::qualified_principal), such as `7 (acme)`. If the call has inherited its
     /// principal, it is the program, as in `the program (acme)`.
     pub fn owner_of_key(&self) -> Option<Arc<str>> {
+        let principal = || self.principal.clone().filter(|id| !id.is_empty());
         let caller = match self.key_owner.as_deref() {
-            None | Some(OF_CALLER | OF_REQUEST) => {
-                self.principal.clone().filter(|id| !id.is_empty())
-            }
+            None | Some(OF_CALLER | OF_REQUEST) => principal(),
             Some("") => None,
-            Some(FORMER_PROGRAM) => Some(self.principal.clone().unwrap_or_else(|| GUEST.into())),
+            Some(OF_CLIENT) => Some(principal().unwrap_or_else(|| GUEST.into())),
             Some(_) => return self.key_owner.clone(),
         };
         match &self.tenant {
@@ -44,7 +44,7 @@ impl Context {
     #[doc(hidden)]
     pub fn former_owner_of_key(&self) -> Option<&str> {
         match self.key_owner.as_deref() {
-            Some(OF_REQUEST | FORMER_PROGRAM) => Some(""),
+            Some(OF_REQUEST | OF_CLIENT) => Some(""),
             _ if self.tenant.is_none() => None,
             None => Some(self.principal.as_deref().unwrap_or_default()),
             Some("") => Some(""),
@@ -58,10 +58,16 @@ impl Context {
     pub fn is_former_sender(&self, principal: Option<&str>, tenant: Option<&str>) -> bool {
         let is_same_principal = match self.key_owner.as_deref() {
             Some(OF_REQUEST) => principal == self.principal.as_deref(),
-            Some(FORMER_PROGRAM) => principal.is_none(),
+            Some(OF_CLIENT) => principal.is_none_or(str::is_empty),
             _ => true,
         };
         is_same_principal && tenant == self.tenant.as_deref()
+    }
+
+    /// True in an axum handler, whose keys belong to the sender of its request.
+    #[doc(hidden)]
+    pub fn is_of_request(&self) -> bool {
+        matches!(self.key_owner.as_deref(), Some(OF_REQUEST | OF_CLIENT))
     }
 
     /// The principal with its tenant, such as `7 (acme)`; the principal alone if there is no tenant.

@@ -169,9 +169,9 @@ impl SendOptions<'_> {
 
     /// Chooses the key of the saga that the command begins, by which `node.saga` finds it.
     ///
-    /// The key belongs to the program within the tenant, not to the caller. If it has begun a saga with the same payload, the send
-    /// begins none. With another payload, the send becomes a dead letter. The transaction fails if the key is
-    /// blank, or if the command is no saga of this application.
+    /// The key belongs to the program within the tenant, not to the caller. If it has begun a saga with the same
+    /// payload, the send begins none. With another payload, the send becomes a dead letter. The transaction fails if
+    /// the key is blank, or if the command is no saga of this application.
     ///
     /// The saga has the same ids as if the program had called it with that key, and `node.saga` needs no principal. A
     /// send that finds its key in use is logged, and counted in `catga_sagas_joined_total`.

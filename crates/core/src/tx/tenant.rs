@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Tx;
 use crate::tenant::check_tenant_name;
-use crate::{Context, CurrentCall, Fault, Stream, StreamKey, StreamName, check_owner};
+use crate::{Context, CurrentCall, Fault, Stream, StreamKey, StreamName, needs_owner};
 
 impl Tx {
     /// Acts for `tenant` from here on, as in the sign-up of a guest. The streams, jobs and people of the transaction
@@ -44,7 +44,7 @@ impl Tx {
         match self.shared.source.owner(&stream).await? {
             None => Ok(false),
             Some(Some(owner)) => self.for_tenant(owner).map(|()| true),
-            Some(None) => check_owner(S::CATEGORY, None, Some("")).map(|()| false),
+            Some(None) => Err(needs_owner(S::CATEGORY)),
         }
     }
 

@@ -110,7 +110,7 @@ fn register_checks(node: &Node, access: &Arc<Access>, tls: Option<&Arc<dyn Encry
         let access = access.upgrade()?;
         let warnings = access.callers.iter().flat_map(|callers| callers.warnings());
         let unreadable = warnings.map(|why| FindingCode::CredentialsUnreadable.finding(why));
-        Some(unreadable.chain(access.exposures.current()).collect())
+        Some(unreadable.chain(access.findings.current()).collect())
     });
     if let Some(tls) = tls.map(Arc::downgrade) {
         node.register_check(move || {

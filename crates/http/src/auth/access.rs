@@ -67,7 +67,7 @@ pub(crate) struct Access {
     /// Who may read the metrics and the status.
     pub(crate) metrics: Audience,
     /// The findings about the program's own authentication.
-    pub(crate) exposures: FindingStore,
+    pub(crate) findings: FindingStore,
 }
 
 impl Access {

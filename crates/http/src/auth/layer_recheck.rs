@@ -245,7 +245,7 @@ impl Admission {
                     "a layer has given a cookie a new value at the recheck of an open stream, and no client gets that \
                      value; let the layer set no cookie for a request with the extension `Recheck`",
                 );
-                self.server.access.exposures.warn(finding);
+                self.server.access.findings.warn(finding);
             }
         }
         verdict

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use catga_config::{AnySetting, HttpSettings, SETTINGS, with_origins};
+use catga_host::Environment;
 use catga_runtime::{APPLICATION_PREFIX, FindingStore, Node};
 
 use super::{RouteSettings, Routes};
@@ -14,6 +15,7 @@ use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::slots::Slots;
+use crate::server::from_env;
 use crate::{Authentication, Rate};
 
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
@@ -199,8 +201,7 @@ impl Routes {
     /// As [`merge`](Self::merge), for routes that need no caller. A wrong credential is rejected only by handlers
     /// that take a [`Caller`](crate::Caller), so a login page loads after a session has ended.
     ///
-    /// For a request without a caller, a key that a handler sets is the program's. So do not pass on a guest's
-    /// `Idempotency-Key` here: serve that command with an [open](crate::Route::open) route.
+    /// For a request without a caller, a key that a handler sets belongs to all guests, and not to the program.
     pub fn merge_open(mut self, router: Router<Node>) -> Self {
         self.open_others.push(router);
         self
@@ -214,6 +215,15 @@ impl Routes {
             faults.extend(self.exposure_fault(ip, http));
         }
         faults
+    }
+
+    /// The ids of the API keys without a tenant, in the files in which other keys have one.
+    #[doc(hidden)]
+    pub fn keys_without_tenant(mut self, variables: &Environment) -> Vec<Arc<str>> {
+        // `check_settings` reports the errors.
+        self.access.apply(&SETTINGS.http.read(variables));
+        let files = self.access.callers.iter().filter_map(Authentication::api_keys);
+        files.flat_map(|keys| keys.ids_without_tenant().unwrap_or_default()).collect()
     }
 
     /// The error if a route or an operator needs a grant, and the program has not said where a token has its grants.
@@ -333,7 +343,8 @@ impl AccessOptions {
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),
-            is_public: self.is_public || settings.is_public,
+            is_public: self.is_public
+                || matches!(from_env::settings(node).http.public.or_built_in(), Ok(true)),
             has_tenants: node.has_tenants(),
             has_layers,
             hides_reasons: settings.hides_reasons,
@@ -341,7 +352,7 @@ impl AccessOptions {
             principal: settings.principal.clone(),
             api_page: unless(self.has_open_api_page, Audience::CallersAndOperators),
             metrics: unless(self.has_open_metrics, Audience::Monitors),
-            exposures: FindingStore::new(node.host().clone()),
+            findings: FindingStore::new(node.host().clone()),
         })
     }
 }

@@ -20,7 +20,7 @@ use axum::http::header::ETAG;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::key_owners::{FORMER_PROGRAM, GUEST};
+use catga_core::key_owners::{GUEST, OF_CLIENT};
 use catga_core::{
     CatchPanic, CurrentCall, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
 };
@@ -326,7 +326,7 @@ impl Endpoint {
             if self.is_guest(headers) {
                 // Only the guests of a shard had their own keys in earlier releases.
                 let is_shard = self.observer.node.is_shard();
-                headers.set_guest(if is_shard { GUEST } else { FORMER_PROGRAM });
+                headers.set_guest(if is_shard { GUEST } else { OF_CLIENT });
             }
         }
         Ok(admitted)

@@ -18,7 +18,7 @@ use crate::server::origins::CorsOrigin;
 use crate::{AdminToken, ServeError};
 
 /// The settings of the node's configuration, or else those in the variables of the process.
-pub(super) fn settings(node: &Node) -> Arc<Settings> {
+pub(crate) fn settings(node: &Node) -> Arc<Settings> {
     let of_process = || Arc::new(SETTINGS.read(&Environment::of_process()));
     node.configured_settings().cloned().unwrap_or_else(of_process)
 }

@@ -48,7 +48,6 @@ impl Server {
             proxies,
             tls,
             backups,
-            is_public: matches!(all.http.public.or_built_in(), Ok(true)),
             ..RouteSettings::default()
         })
     }

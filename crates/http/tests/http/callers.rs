@@ -2,6 +2,7 @@
 
 mod anonymous;
 mod api_keys;
+mod axum_keys;
 mod browsers;
 mod closed;
 mod closures;

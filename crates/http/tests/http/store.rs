@@ -39,7 +39,7 @@ pub(crate) struct Ship {
 #[derive(Command, Serialize, Deserialize, ToSchema)]
 #[command(name = "order.track", reply = String)]
 pub(crate) struct Track {
-    order: Uuid,
+    pub(crate) order: Uuid,
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]

@@ -24,6 +24,8 @@ pub struct SentRow<C> {
     pub named: Option<String>,
     /// The arguments `concurrency_key` and `concurrency`.
     pub concurrency: Option<(String, u32)>,
+    /// The argument `tenant`.
+    pub tenant: Option<String>,
 }
 
 impl PostgresCommands {
@@ -51,11 +53,13 @@ fn decode<C: Command>(row: &SimpleQueryRow) -> Result<SentRow<C>, Box<dyn std::e
     let command = message.json()?;
     let key = row.get(1).map(str::to_owned);
 
-    let mut sent = SentRow { command, key, after: None, named: None, concurrency: None };
+    let mut sent =
+        SentRow { command, key, after: None, named: None, concurrency: None, tenant: None };
     if let Some(json) = row.get(2) {
         let options = RowOptions::parse(json)?;
         sent.after = options.after_ms.map(Duration::from_millis);
         sent.named = options.named;
+        sent.tenant = options.tenant;
         sent.concurrency = options.concurrency.map(|(key, limit)| (key, limit.get()));
     }
     Ok(sent)

@@ -7,12 +7,14 @@
 //! 1. [`keys`] reads and creates the records with the keys.
 //! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
 //! 3. [`ids`] finds the id under which a tenant's person is stored.
-//! 4. [`comparing_cipher`] reports renamed fields within personal data.
+//! 4. [`shared`] finds the people whom tenants share since an earlier release.
+//! 5. [`comparing_cipher`] reports renamed fields within personal data.
 
 mod blind_index;
 pub(crate) mod comparing_cipher;
 mod ids;
 pub(crate) mod keys;
+pub(crate) mod shared;
 
 use std::sync::Arc;
 
@@ -26,6 +28,7 @@ use catga_host::BoxFuture;
 pub use self::blind_index::BlindIndex;
 use self::keys::{RecordedPerson, person_erased};
 use crate::base::late::Late;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::{Commands, Running};
 
 /// Decrypts personal data, and erases people.
@@ -70,21 +73,22 @@ impl People {
         person.map(|person| person.decrypt(data)).transpose()
     }
 
-    /// Erases the person `id` of the current tenant: a node that has applied the erasure can no longer decrypt the person's data. The
-    /// `reason` is recorded with the event `catga.person.erased`.
+    /// Erases the person `id` of the current tenant: a node that has applied the erasure can no longer decrypt the
+    /// person's data. The `reason` is recorded with the event `catga.person.erased`.
     ///
     /// Erasing a person twice has no further effect. On a shard, it erases the person on all shards.
     ///
     /// # Errors
-    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person, or if
-    /// the call has no tenant and a tenant has such a person. Another fault if the
-    /// erasure was not recorded, or not on every shard. In that case, call `erase` again.
+    /// [`InvalidMessage`](FaultCode::InvalidMessage) if there is no data of such a person, or if the call has no tenant
+    /// and a tenant has such a person. [`WrongState`](FaultCode::WrongState) if tenants share the person since an
+    /// earlier release. Another fault if the erasure was not recorded, or not on every shard. In that case, call
+    /// `erase` again.
     ///
     /// # Cancel safety
     /// After dropping the future, the person may or may not be erased.
     pub async fn erase(&self, id: &(impl StreamKey + ?Sized), reason: &str) -> Result<(), Fault> {
         let id = person_id(id);
-        erase(self.0.get()?.commands(), &id, reason).await
+        erase(self.0.get()?.commands(), &id, &TenantScope::current(), reason).await
     }
 }
 
@@ -98,16 +102,26 @@ pub(crate) trait AllShards: std::fmt::Debug + Send + Sync {
     /// Asks the shard that has encrypted `value` for its key of the person `id`; `None` if the person was erased.
     fn key_for<'a>(&'a self, id: &'a str, value: &'a [u8]) -> Asked<'a, Option<Bytes>>;
 
-    /// True if any shard has a record of the person `id` of the current tenant. If `erasure` is `Some(reason)`, each shard first erases the
-    /// person with that reason.
-    fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool>;
+    /// True if any shard has a record of the person `id` within `scope`. If `erasure` is `Some(reason)`, each shard
+    /// first erases the person with that reason.
+    fn ask_all<'a>(
+        &'a self,
+        id: &'a str,
+        scope: &TenantScope,
+        erasure: Option<&'a str>,
+    ) -> Asked<'a, bool>;
 }
 
 /// The pending answer of one or all shards.
 pub(crate) type Asked<'a, T> = BoxFuture<'a, Result<T, Fault>>;
 
 /// Erases the person `id` in this journal, or on all shards if the application has shards.
-pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
+pub(crate) async fn erase(
+    commands: &Commands,
+    id: &str,
+    scope: &TenantScope,
+    reason: &str,
+) -> Result<(), Fault> {
     if is_of_blind_index(id) {
         let message = format!("`{id}` is the key of a blind index, and no person");
         return Err(Fault::invalid(message).of_call());
@@ -115,34 +129,60 @@ pub(crate) async fn erase(commands: &Commands, id: &str, reason: &str) -> Result
 
     // Catch up first, so that a person who was just added through another node is found.
     commands.node.current_journal().await?;
-    if !is_recorded(commands, id).await? {
+    if !is_recorded(commands, id, scope).await? {
+        // A tenant that has shared the person of another has none of its own.
+        check_unshared(commands, id, scope).await?;
         return Err(unknown_person(&person_record(id).key()));
     }
 
     match commands.people.shards.get() {
-        Some(shards) => shards.ask_all(id, Some(reason)).await.map(drop),
-        None => {
-            let tenant = Context::current().tenant;
-            let stored = commands.streams.person_to_erase(id, tenant.as_deref()).await?;
-            erase_stored(commands, &stored, reason).await
-        }
+        Some(shards) => shards.ask_all(id, scope, Some(reason)).await.map(drop),
+        None => erase_here(commands, id, scope, reason).await,
     }
 }
 
-/// True if this journal or any shard has a record of the person `id` of the current tenant. An erased person still has a record.
-pub(crate) async fn is_recorded(commands: &Commands, id: &str) -> Result<bool, Fault> {
-    let stored = commands.streams.person_to_erase(id, Context::current().tenant.as_deref()).await?;
+/// True if this journal or any shard has a record of the person `id` within `scope`. An erased person still has a
+/// record.
+pub(crate) async fn is_recorded(
+    commands: &Commands,
+    id: &str,
+    scope: &TenantScope,
+) -> Result<bool, Fault> {
+    let stored = commands.streams.person_to_erase(id, scope).await?;
     match (commands.people.recorded_person(&stored).await?, commands.people.shards.get()) {
         (RecordedPerson::Unknown, Some(shards)) => {
             let no_erasure = None;
-            shards.ask_all(id, no_erasure).await
+            shards.ask_all(id, scope, no_erasure).await
         }
         (recorded, _) => Ok(!matches!(recorded, RecordedPerson::Unknown)),
     }
 }
 
-/// Erases the person with the stored `id` in this journal only. A person who has no record here is recorded as erased too, and so never
-/// gets a key in this journal.
+/// Erases the person `id` within `scope`, in this journal only.
+pub(crate) async fn erase_here(
+    commands: &Commands,
+    id: &str,
+    scope: &TenantScope,
+    reason: &str,
+) -> Result<(), Fault> {
+    check_unshared(commands, id, scope).await?;
+    let stored = commands.streams.person_to_erase(id, scope).await?;
+    erase_stored(commands, &stored, reason).await
+}
+
+/// Refuses the erasure by a tenant that shares the person. It would destroy the data of the other tenants, or else
+/// leave the tenant's own readable.
+async fn check_unshared(commands: &Commands, id: &str, scope: &TenantScope) -> Result<(), Fault> {
+    if let Some(tenant) = scope.tenant()
+        && commands.streams.tenants_sharing(id).await?.contains(tenant)
+    {
+        return Err(shared::shared_person(id));
+    }
+    Ok(())
+}
+
+/// Erases the person with the stored `id` in this journal only. A person who has no record here is recorded as erased
+/// too, and so never gets a key in this journal.
 pub(crate) async fn erase_stored(commands: &Commands, id: &str, reason: &str) -> Result<(), Fault> {
     if let RecordedPerson::Erased = commands.people.recorded_person(id).await? {
         return Ok(());

@@ -133,7 +133,10 @@ impl Streams {
         context: &Context,
     ) -> Result<(), Fault> {
         self.aggregates.remove(stream);
-        self.tenants.admit(stream, context.tenant.as_deref()).await?;
+        // Without a tenant of its own, the call has acted for one that its transaction has checked.
+        if let Some(tenant) = &context.tenant {
+            self.tenants.admit(stream, Some(tenant)).await?;
+        }
         self.check_not_ended(stream).await
     }
 

@@ -1,7 +1,7 @@
 //! Gives a tenant the data from before the program had tenants, and removes the data of a tenant.
 //!
 //! - [`scan`] finds the streams of the journal, since no index lists them by tenant.
-//! - [`assigning`] records the owners of streams and people.
+//! - [`assigning`] records the owners of streams, people and jobs.
 //! - [`clearing`] discards jobs, cancels sagas and erases people.
 
 mod assigning;
@@ -14,6 +14,7 @@ use catga_core::{
 
 use self::scan::StreamScan;
 use crate::base::context::last_event;
+use crate::base::failure_events::send_name;
 use crate::command::Commands;
 
 /// Assigns streams and people to a tenant, and removes what a tenant has. Get it from
@@ -80,9 +81,23 @@ impl<'n> Tenants<'n> {
         assigning::assign_one(self.0, person_record(&person_id(id)), tenant).await
     }
 
-    /// Assigns all streams and people without an owner, and returns their number. It reads the whole history.
+    /// As [`assign`](Self::assign), for the waiting job `name` from before the program had tenants.
     ///
-    /// Waiting jobs and open sagas get no tenant.
+    /// # Errors
+    /// `not-found` if there is no such job, or if it is already being passed to another application.
+    pub async fn assign_job(
+        self,
+        name: &(impl StreamKey + ?Sized),
+        tenant: &str,
+    ) -> Result<(), Fault> {
+        check(self.0, tenant)?;
+        assigning::assign_job(self.0, &send_name(name), tenant).await
+    }
+
+    /// Assigns all streams and people without an owner, and the jobs from before the program had tenants. Returns
+    /// their number. It reads the whole history.
+    ///
+    /// Open sagas get no tenant.
     ///
     /// # Errors
     /// When the journal cannot be read or written. The assignments so far remain.
@@ -107,7 +122,8 @@ impl<'n> Tenants<'n> {
     /// **On shards this covers only the shard of this node.** Call it on each shard.
     ///
     /// # Errors
-    /// When the journal cannot be read or written.
+    /// When the journal cannot be read or written. `wrong-state` if the tenant shares a person since an earlier
+    /// release; all else is then cleared.
     pub async fn clear(self, tenant: &str, reason: &str) -> Result<ClearedTenant, Fault> {
         check(self.0, tenant)?;
         let jobs = Box::pin(clearing::discard_jobs(self.0, tenant)).await?;
@@ -157,7 +173,7 @@ fn check(commands: &Commands, tenant: &str) -> Result<(), Fault> {
 
 /// True for the stream of an aggregate that tenants do not share.
 fn is_separated_aggregate(commands: &Commands, stream: &StreamName) -> bool {
-    !stream.as_str().starts_with("catga.") && commands.streams.tenants.separates(stream.category())
+    commands.streams.tenants.separates(stream.category())
 }
 
 /// The stored id of the person whose stream this is. `None` if people belong to no tenant, and for Catga's own keys.

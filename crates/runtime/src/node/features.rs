@@ -17,6 +17,7 @@ use futures_util::future::join_all;
 use super::Node;
 use crate::applications::module_move::adopt;
 use crate::base::late::Late;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 use crate::command::people::{erase, person};
 use crate::leases;
@@ -133,8 +134,10 @@ impl Node {
     }
 
     /// The saga that the command `C` has begun under the idempotency key `key`, in the tenant of the current call.
+    ///
+    /// In an axum handler, it is the saga of the request's caller, or the program's if that caller has none.
     pub fn saga<C: Command>(&self, key: &str) -> SagaHandle<'_> {
-        self.sagas().get(C::NAME, key, None).of_owner(None, catga_core::Context::current().tenant)
+        self.sagas().get(C::NAME, key, None).of_current_call()
     }
 
     /// Lists the open sagas, and finds one by the name of its command.
@@ -283,8 +286,12 @@ impl Node {
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
             let commands = &self.0.commands;
-            let person_id = find_person(commands, id).await?;
-            erase(commands, &person_id, reason).await
+            let scope = match TenantScope::current() {
+                TenantScope::Of(None) => TenantScope::All,
+                of_tenant => of_tenant,
+            };
+            let person_id = find_person(commands, id, &scope).await?;
+            erase(commands, &person_id, &scope, reason).await
         })
     }
 

@@ -92,6 +92,9 @@ pub(crate) struct SendRecord {
     /// The saga whose compensation this send repeats, as `COMMAND/KEY[/PRINCIPAL]`. It is only shown to operators.
     #[prost(string, optional, tag = "26")]
     pub(super) compensated_saga: Option<String>,
+    /// True if the program had declared its tenants. A send without a tenant is then meant to have none.
+    #[prost(bool, tag = "27")]
+    pub(super) knows_tenants: bool,
 }
 
 impl SendRecord {
@@ -111,8 +114,15 @@ impl SendRecord {
             context,
             id,
             incarnation: commands.node.journal.incarnation(),
+            knows_tenants: commands.node.has_tenants(),
             ..Self::default()
         }
+    }
+
+    /// True for a send from before the program had tenants, unless another application may have it already. That one
+    /// would take it for a new call if it came again with a tenant.
+    pub(crate) fn is_assignable(&self) -> bool {
+        !self.knows_tenants && self.context.tenant.is_none() && self.job.is_none()
     }
 
     /// The [`Cause`] that this send passes on: to the saga that it begins, or to the sends that its handler makes.

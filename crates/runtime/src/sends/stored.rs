@@ -147,6 +147,16 @@ impl StoredSend {
         writes
     }
 
+    /// The writes that let the send run for `tenant`.
+    pub(crate) fn assigning(mut self, commands: &Commands, tenant: &str) -> Writes {
+        let due = self.due();
+        let mut writes = self.removal();
+        self.record.context.tenant = Some(tenant.to_owned());
+        KeptStatus::open(&self.name, &self.record, &mut writes);
+        self.record.write(commands, &self.name, due, &mut writes);
+        writes
+    }
+
     /// The writes that store the whole record again. The send is then due at `due`, or a dead letter if that is `None`.
     pub(super) fn rewrite(mut self, commands: &Commands, due: Option<Time>) -> Writes {
         let mut writes = self.removal();

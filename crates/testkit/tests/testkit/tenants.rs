@@ -143,3 +143,15 @@ fn a_saga_runs_on_a_node_with_the_same_tenants() {
             });
     }
 }
+
+#[test]
+fn a_call_without_a_tenant_uses_only_global_people() {
+    let use_person = |past: Given| {
+        past.without_tenant().when_calling(async |tx| {
+            tx.person(&("customer", 7)).await?;
+            Answer::<()>::Ok(())
+        })
+    };
+    use_person(given()).then_fault(FaultCode::Denied);
+    use_person(given().person_ids_are_global()).then_reply(());
+}

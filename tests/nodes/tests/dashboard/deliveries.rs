@@ -46,6 +46,7 @@ struct Reminders;
 #[service]
 impl Reminders {
     async fn plan(&self, cmd: Plan, tx: &mut Tx) -> Answer<()> {
+        tx.unsend(&cmd.name);
         tx.send(Mail { number: u64::MAX }).named(&cmd.name).after(Duration::from_hours(1));
         Ok(())
     }

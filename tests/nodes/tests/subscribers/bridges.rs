@@ -10,5 +10,6 @@ mod real_logs;
 mod renames;
 mod repeated_messages;
 mod stops;
+mod tenants;
 mod unacknowledged;
 mod wrong_brokers;

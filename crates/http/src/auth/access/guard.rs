@@ -11,7 +11,7 @@ use catga_core::key_owners::GUEST;
 use catga_runtime::APPLICATION_PREFIX;
 
 use super::{Access, AccessError, Policy, cross_site};
-use crate::auth::callers::{Proof, Tenants, Throttle, bearer};
+use crate::auth::callers::{Proof, Throttle, bearer};
 use crate::auth::challenge;
 use crate::auth::layer_recheck::Admission;
 use crate::auth::rates::RouteLimits;
@@ -104,13 +104,12 @@ impl Guard {
             Audience::Operators => RouteLimits::default(),
             _ => access.rates.of_all_routes.clone(),
         };
-        let has_tenants = access.has_tenants && access.tenants_of_callers() != Tenants::Never;
         Self {
             access: Arc::clone(access),
             audience,
             subject,
             grants,
-            needs_tenant: has_tenants && audience == Audience::Callers,
+            needs_tenant: access.has_tenants && audience == Audience::Callers,
             limits,
             has_total_limits: audience.has_total_limits(),
             ignores_credentials: false,

@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
 use catga_core::CurrentCall;
-use catga_core::key_owners::{FORMER_PROGRAM, OF_REQUEST};
+use catga_core::key_owners::{OF_CLIENT, OF_REQUEST};
 use hyper::body::Frame;
 
 use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
@@ -55,7 +55,9 @@ pub(crate) async fn admit(guard: Arc<Guard>, request: Request, next: Next) -> Re
 
 async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
-    let sender = match guard.identify(&parts).await {
+    let identified = guard.identify(&parts).await;
+    let is_believed = identified.is_ok();
+    let sender = match identified {
         // The login page must load with an expired session cookie. An outage is still an error: a caller must not be
         // treated as anonymous, which would change the owner of its idempotency keys.
         Err(
@@ -74,7 +76,12 @@ async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Respo
     let principal = match sender.and_then(|sender| guard.admit_as(sender, &parts)) {
         Ok(AdmittedClient::Caller(principal, _)) => principal,
         Ok(admitted) => {
-            let call = call_of_principal(guard, &parts);
+            // A refused request, such as the form of another site, has no principal, whatever its cookie says.
+            let principal = match &guard.access.principal {
+                Some(reader) if is_believed => reader.read(&parts.headers),
+                _ => None,
+            };
+            let call = call_of_client(guard, principal);
             let mut response = call.scope(next.run(Request::from_parts(parts, body))).await;
             if matches!(admitted, AdmittedClient::Operator) {
                 keep_private(&mut response);
@@ -100,15 +107,14 @@ async fn run_admitted(guard: &Arc<Guard>, request: Request, next: Next) -> Respo
     response.map(|body| Body::new(BodyInCall { body, call }))
 }
 
-/// The call of a request that [`Routes::principal`](crate::Routes::principal) names, so that its keys are its own.
-fn call_of_principal(guard: &Guard, request: &Parts) -> CurrentCall {
-    let reader = guard.access.principal.as_ref();
-    let Some(principal) = reader.and_then(|reader| reader.read(&request.headers)) else {
+/// The call of a request without an authenticated caller. Its keys belong to its `principal`, or else to the guests.
+fn call_of_client(guard: &Guard, principal: Option<Arc<str>>) -> CurrentCall {
+    if !guard.access.knows_callers {
         return CurrentCall::NONE;
-    };
+    }
     let mut context = catga_core::Context::current();
-    context.principal = Some(principal);
-    CurrentCall::of_request(&context, FORMER_PROGRAM)
+    context.principal = principal.or(context.principal);
+    CurrentCall::of_request(&context, OF_CLIENT)
 }
 
 /// Serves an open route to an address that has sent too many wrong credentials, as a webhook with a token of its own
@@ -124,9 +130,10 @@ async fn run_throttled(
         return error.problem(trace).into_response();
     }
     parts.extensions.insert(wanted.clone());
+    let call = call_of_client(guard, None);
     tokio::select! {
         biased;
-        response = next.run(Request::from_parts(parts, body)) => response,
+        response = call.scope(next.run(Request::from_parts(parts, body))) => response,
         () = wanted.0.notified() => error.problem(trace).into_response(),
     }
 }

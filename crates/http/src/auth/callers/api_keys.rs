@@ -4,6 +4,7 @@ mod file;
 #[cfg(test)]
 mod fuzz;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -108,6 +109,18 @@ impl ApiKeys {
         let written = file.write_all(entry.as_bytes()).and_then(|()| file.sync_all());
         written.map_err(|error| failed(&error))?;
         Ok(key)
+    }
+}
+
+impl ApiKeys {
+    /// The callers without a tenant, if others in the file have one.
+    pub(crate) fn ids_without_tenant(&self) -> Result<BTreeSet<Arc<str>>, ApiKeysError> {
+        let callers = parse(&self.path, &read(&self.path)?)?.into_values();
+        let (with, without): (Vec<_>, Vec<_>) = callers.partition(|caller| caller.tenant.is_some());
+        if with.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        Ok(without.into_iter().map(|caller| caller.id).collect())
     }
 }
 

@@ -5,7 +5,7 @@ use catga_runtime::Node;
 
 use super::authenticator::{AuthenticatorFnOnce, ClonedForEachRequest, ProgramVerifier};
 use super::scheme_token::{CheckToken, SchemeVerifier};
-use super::{AuthenticationError, Authenticator, CredentialOptions, Principal, Verifier};
+use super::{ApiKeys, AuthenticationError, Authenticator, CredentialOptions, Principal, Verifier};
 
 /// Starts a verifier, or returns why its options are invalid.
 type Start = Box<dyn FnOnce(&Node) -> Result<Box<dyn Verifier>, String> + Send>;
@@ -36,6 +36,14 @@ impl Authentication {
         start: impl FnOnce(&Arc<dyn Host>) -> Result<V, String> + Send + 'static,
     ) -> Self {
         Self::with_node(move |node| start(node.host()))
+    }
+
+    pub(crate) fn api_keys(&self) -> Option<&ApiKeys> {
+        match self.options.as_ref()? {
+            CredentialOptions::ApiKeys(keys) => Some(keys),
+            #[cfg(feature = "tokens")]
+            CredentialOptions::Tokens(_) => None,
+        }
     }
 
     /// The verifier may keep the node. Only the routers own a verifier, and they have the node anyway.

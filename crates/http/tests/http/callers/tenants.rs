@@ -186,10 +186,10 @@ async fn a_caller_without_a_tenant_passes_only_the_routes_that_say_so() {
 }
 
 #[tokio::test]
-async fn callers_that_never_have_a_tenant_need_none() {
+async fn tokens_without_a_claim_for_the_tenant_pass_no_route_for_tenants() {
     let issuer = Issuer::start(Some(vec![1]), None).await;
     let routes = Routes::new("").callers(Tokens::of(&issuer.url, "store"));
     let served = Served::with_tenants(routes.route("/me", get::<WhoAmI>())).await;
     let token = bearer(&issuer.url, 1, &json!({}));
-    assert_eq!(served.get("/me", &[("authorization", &token)]).await.json(), "7 {}");
+    assert_eq!(served.get("/me", &[("authorization", &token)]).await.status, 403);
 }

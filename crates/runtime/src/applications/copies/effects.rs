@@ -15,6 +15,7 @@ use super::copier::Copier;
 use super::cursor::Moved;
 use super::page::{CopiedEffect, CopiedEvent, Page};
 use crate::base::context::last_event;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{RecordedPerson, person_erased};
@@ -102,7 +103,8 @@ impl Translation<'_> {
             let (plain_id, tenant) = catga_core::split_owner(&person);
             let tenant = tenant.map(String::from).or_else(|| effect.context.tenant.clone());
             if tenant.is_some() && self.commands.node.has_tenants() {
-                person = self.commands.streams.person_to_erase(plain_id, tenant.as_deref()).await?;
+                let scope = TenantScope::Of(tenant.as_deref().map(Into::into));
+                person = self.commands.streams.person_to_erase(plain_id, &scope).await?;
             }
 
             // A person is erased only once. Otherwise two applications that import each other would pass one erasure

@@ -7,15 +7,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, NO_CONTEXT, split_shard_mark};
+use catga_core::{Fault, FaultCode, NO_CONTEXT, split_shard_mark};
 use futures_util::future::join_all;
 use prost::Message;
 
 use super::OwnShard;
 use crate::base::late::Late;
+use crate::base::tenant_rules::TenantScope;
 use crate::calls::{Calls, Repeat, decryption, request};
 use crate::command::people::keys::RecordedPerson;
-use crate::command::people::{AllShards, Asked, erase_stored};
+use crate::command::people::{AllShards, Asked, erase_here};
 
 /// The name of the query, which only other shards may send.
 ///
@@ -39,6 +40,9 @@ struct Wanted {
     /// True if `id` comes from an encrypted value, and so is the stored id.
     #[prost(bool, tag = "4")]
     is_stored: bool,
+    /// True if an operator asks, and has named no tenant.
+    #[prost(bool, tag = "5")]
+    is_for_all_tenants: bool,
 }
 
 /// Implements `AllShards` for this node's shard, by sending the query to the other shards.
@@ -66,14 +70,20 @@ impl AllShards for ShardPeople {
         })
     }
 
-    fn ask_all<'a>(&'a self, id: &'a str, erasure: Option<&'a str>) -> Asked<'a, bool> {
+    fn ask_all<'a>(
+        &'a self,
+        id: &'a str,
+        scope: &TenantScope,
+        erasure: Option<&'a str>,
+    ) -> Asked<'a, bool> {
         let Self(own, _) = self;
         let shards = own.shards.applications().iter();
         let wanted = Wanted {
             id: id.to_owned(),
             erasure: erasure.map(str::to_owned),
-            tenant: Context::current().tenant.as_deref().map(str::to_owned),
+            tenant: scope.tenant().map(str::to_owned),
             is_stored: false,
+            is_for_all_tenants: matches!(scope, TenantScope::All),
         };
         let replies = join_all(shards.map(|shard| self.ask(shard, wanted.clone())));
         Box::pin(async {
@@ -116,12 +126,19 @@ pub(crate) async fn answer(calls: &Calls, body: Bytes) -> Result<Bytes, Fault> {
     let wanted = Wanted::decode(body).map_err(|why| Fault::invalid(why.to_string()))?;
     // Catch up first, so that the reply reflects every key and every erasure that was acknowledged.
     calls.node.confirmed_head(calls.node.limits.deadline).await?;
+    let scope = if wanted.is_for_all_tenants {
+        TenantScope::All
+    } else {
+        TenantScope::Of(wanted.tenant.map(Into::into))
+    };
     let mut id = wanted.id;
-    if !wanted.is_stored {
-        id = calls.commands.streams.person_to_erase(&id, wanted.tenant.as_deref()).await?;
-    }
     if let Some(reason) = &wanted.erasure {
-        Box::pin(erase_stored(&calls.commands, &id, reason)).await?;
+        Box::pin(erase_here(&calls.commands, &id, &scope, reason)).await?;
+        // An erasure is recorded even for a person whom this shard does not know.
+        return Ok(decryption::encode_reply(Some(Vec::new())));
+    }
+    if !wanted.is_stored {
+        id = calls.commands.streams.person_to_erase(&id, &scope).await?;
     }
 
     let key = match calls.commands.people.recorded_person(&id).await? {

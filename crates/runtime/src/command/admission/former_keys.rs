@@ -3,7 +3,7 @@
 //! Those releases left the tenant out of the program's keys, and gave the program the keys of axum handlers and of some
 //! guests. The retry of such a call must still get its answer, and no other caller may get it.
 
-use catga_core::key_owners::FORMER_PROGRAM;
+use catga_core::key_owners::OF_CLIENT;
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
 use catga_engine::IdempotencyKey;
 use catga_journal::Journal;
@@ -68,7 +68,7 @@ pub(crate) async fn is_former_saga(
 /// Refuses a client a key that is recorded as the program's. Nothing tells the client's own call from one of the program,
 /// so it may neither run again nor get the answer.
 pub(crate) fn check_not_of_program(context: &Context) -> Result<(), Fault> {
-    if context.key_owner.as_deref() != Some(FORMER_PROGRAM) {
+    if context.key_owner.as_deref() != Some(OF_CLIENT) {
         return Ok(());
     }
     let message = "a command has already run with this key, and its answer is not available; check the \

@@ -3,11 +3,16 @@
 //! The customer 17 of `acme` is `customer/17%@acme`. Earlier releases have stored people without their tenant. Such a
 //! person belongs to the owner of the person's stream, like an aggregate.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{Fault, StreamName, is_of_blind_index, owned_name, person_record, split_owner};
+use catga_core::{
+    Fault, StreamName, is_of_blind_index, owned_name, person_needs_tenant, person_record,
+    split_owner,
+};
 
 use super::keys::RecordedPerson;
+use crate::base::tenant_rules::TenantScope;
 use crate::command::streams::Streams;
 
 impl Streams {
@@ -26,45 +31,38 @@ impl Streams {
         if self.tenants.owner(&person_record(id)).await? == Some(None) {
             return Ok(Arc::clone(id));
         }
-        Err(Fault::denied(
-            "a person belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first, or declare \
-             `.person_ids_are_global()` on the builder",
-        ))
+        Err(person_needs_tenant())
     }
 
-    /// The stored id of the person whom an erasure of `tenant` calls `id`.
+    /// The stored id of the person whom an erasure within `scope` calls `id`. Only an operator has all tenants.
     pub(crate) async fn person_to_erase(
         &self,
         id: &str,
-        tenant: Option<&str>,
+        scope: &TenantScope,
     ) -> Result<String, Fault> {
-        self.node.check_tenant(tenant)?;
+        self.node.check_tenant(scope.tenant())?;
         // An operator may give the stored id, which names its tenant.
         let (_, named_tenant) = split_owner(id);
-        if named_tenant.is_some() {
+        if named_tenant.is_some() || !self.node.has_tenants() {
             return Ok(id.to_owned());
         }
-        if let Some(tenant) = tenant {
-            let owned = owned_name(id, tenant);
+        if let Some(tenant) = scope.tenant() {
             // The tenant may have got its own person before the program declared its ids global.
-            let is_global = !self.people_have_tenants() && !self.has_key(&owned).await?;
-            return if is_global {
-                Ok(id.to_owned())
-            } else {
-                self.person_of_tenant(id, tenant).await
-            };
+            if !self.people_have_tenants() && !self.has_key(&owned_name(id, tenant)).await? {
+                return Ok(id.to_owned());
+            }
+            return self.person_of_tenant(id, tenant).await;
         }
 
         let prefix = person_record(&owned_name(id, ""));
-        if self.node.has_tenants()
-            && !self
-                .node
-                .journal
-                .records(prefix.as_str(), prefix.as_str(), 1)
-                .await?
-                .records
-                .is_empty()
-        {
+        let of_tenants = self.node.journal.records(prefix.as_str(), prefix.as_str(), 1).await?;
+        let has_namesake = !of_tenants.records.is_empty();
+        let needs_tenant = match scope {
+            // No tenant can erase a shared person.
+            TenantScope::All => has_namesake && self.tenants_sharing(id).await?.is_empty(),
+            TenantScope::Of(_) => has_namesake || self.tenant_of_person(id).await?.is_some(),
+        };
+        if needs_tenant {
             let message = format!(
                 "a tenant has a person `{id}`, and the erasure names no tenant; add `.tenant(…)` to its call, or \
                  `--tenant` to the command"
@@ -72,6 +70,14 @@ impl Streams {
             return Err(Fault::invalid(message).of_call());
         }
         Ok(id.to_owned())
+    }
+
+    /// The tenants that [share](super::shared) the person who is stored as `id`, without a tenant.
+    pub(crate) async fn tenants_sharing(&self, id: &str) -> Result<BTreeSet<Arc<str>>, Fault> {
+        if !self.people_have_tenants() || split_owner(id).1.is_some() || !self.has_key(id).await? {
+            return Ok(BTreeSet::new());
+        }
+        Ok(self.shared_people(&[id]).await?.remove(id).unwrap_or_default())
     }
 
     /// The stream in which a saga of `tenant` finds the events of `stream`. It differs only for a person of that tenant.

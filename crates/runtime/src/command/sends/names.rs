@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use catga_core::{Condition, Context, Fault, StagedSend, StreamName, owned_name};
+use catga_core::{Condition, Context, Fault, FaultCode, StagedSend, StreamName, owned_name};
 use prost::Message;
 
 use super::cause::Cause;
@@ -53,16 +53,21 @@ pub(super) struct WaitingSend {
     /// the cause of that series.
     #[prost(message, optional, boxed, tag = "16")]
     series: Option<Box<Cause>>,
+    #[prost(bool, tag = "27")]
+    knows_tenants: bool,
 }
 
 /// Replaces the names in `sends` by the stored ones, which have the tenant. Returns the conditions under which they
 /// are right.
 ///
-/// A send that an earlier release has stored without its tenant keeps that name, and only its tenant reaches it.
+/// A send that an earlier release has stored without its tenant keeps that name, and only its tenant reaches it. If it
+/// has no tenant at all, a tenant may mean it or not. So that name is refused, except to the send's own command, which
+/// is `running`.
 pub(crate) async fn give_owners(
     node: &NodeContext,
     context: &Context,
     sends: &mut Vec<StagedSend>,
+    running: Option<&str>,
 ) -> Result<Vec<Condition>, Fault> {
     let mut conditions = Vec::new();
     for mut send in std::mem::take(sends) {
@@ -80,6 +85,9 @@ pub(crate) async fn give_owners(
 
         let plain = read::<WaitingSend>(&*node.journal, &key(name)).await?;
         let owner = plain.as_ref().and_then(|(_, waiting)| waiting.context.tenant.as_deref());
+        let is_in_doubt = plain.as_ref().is_some_and(|(_, waiting)| {
+            !waiting.knows_tenants && running != Some(&waiting.command.name)
+        });
         match (tenant, owner, command) {
             (None, None, _) => {}
             (None, Some(_), None) => continue,
@@ -91,6 +99,13 @@ pub(crate) async fn give_owners(
             (Some(_), _, _) if tenant == owner => {
                 let offset = plain.as_ref().map(|(offset, _)| *offset);
                 conditions.push(Condition::RecordAt { key: key(name), offset });
+            }
+            (Some(_), None, _) if is_in_doubt => {
+                let message = format!(
+                    "the send `{name}` is older than the program's tenants; give it one with \
+                     `node.tenants().assign_job(…)` or `assign_all(…)`"
+                );
+                return Err(Fault::new(FaultCode::WrongState, message));
             }
             (Some(tenant), _, _) => *name = owned_name(name, tenant),
         }
@@ -142,7 +157,6 @@ pub(crate) async fn check_replaced(
 
     let mut causes = Replaced::new();
     for (name, command) in replacements(sends) {
-        let Some(command) = command else { continue };
         let Some((offset, waiting)) = read::<WaitingSend>(&*node.journal, &key(name)).await? else {
             continue;
         };
@@ -177,7 +191,7 @@ pub(crate) async fn check_replaced(
 ///
 /// The command is `None` if the transaction removes the recorded send. That holds even if a new send of the same name
 /// follows the `unsend`, since the new send then replaces nothing.
-fn replacements(sends: &[StagedSend]) -> BTreeMap<&String, Option<&str>> {
+fn replacements(sends: &[StagedSend]) -> BTreeMap<&String, &str> {
     let mut by_name = HashMap::new();
     for send in sends {
         match send {
@@ -194,7 +208,7 @@ fn replacements(sends: &[StagedSend]) -> BTreeMap<&String, Option<&str>> {
         }
     }
     // Sorted, so that the reads that follow have the same order in every run.
-    BTreeMap::from_iter(by_name)
+    by_name.into_iter().filter_map(|(name, command)| Some((name, command?))).collect()
 }
 
 fn name_taken(name: &str, lost: &str, command: &str) -> Fault {

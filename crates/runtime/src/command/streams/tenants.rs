@@ -10,9 +10,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::{
-    Condition, EventMeta, Fault, Offset, RecordedEvent, StreamName, Tx, check_owner, needs_tenant,
+    Condition, EventMeta, Fault, FaultCode, Offset, RecordedEvent, StreamName, Tx, check_owner,
+    needs_tenant,
 };
 use catga_journal::KeptFrom;
+use catga_journal::failpoints::Failpoint;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
@@ -66,6 +68,7 @@ impl StreamTenants {
             return Ok(None);
         }
         match (self.owner(stream).await?, tenant) {
+            (Some(_), Some(_)) if Failpoint::OwnerUnchecked.is_active() => Ok(None),
             (Some(owner), _) => {
                 check_owner(stream.category(), owner.as_deref(), tenant).map(|()| None)
             }
@@ -129,6 +132,15 @@ impl StreamTenants {
         self.admit_read(&event.stream, scope).await
     }
 
+    /// Fails if the stream of `event` needs an owner and has none, since the list of any tenant might lack it.
+    pub(crate) async fn check_owned(&self, event: &EventMeta) -> Result<(), Fault> {
+        let category = event.stream.category();
+        if self.separates(category) && self.owner(&event.stream).await? == Some(None) {
+            return Err(unowned_streams(category));
+        }
+        Ok(())
+    }
+
     /// Gives `event` the owner of its stream as its tenant, if it was recorded without one.
     pub(crate) async fn with_owner<'e>(
         &self,
@@ -153,6 +165,7 @@ impl StreamTenants {
         writes: &mut Writes,
     ) -> Result<(), Fault> {
         let page = self.node.journal.stream_page_before(stream, kept.offset.next(), 1).await;
+        let record = self.node.journal.record(&owner_key(stream)).await?;
         let (owner, page) = match (self.owner(stream).await, page) {
             (Ok(owner), Ok(page)) => (owner, page),
             (Err(fault), _) | (_, Err(fault)) if self.are_separate() => return Err(fault),
@@ -166,6 +179,8 @@ impl StreamTenants {
             && owner != first_kept.meta.tenant
         {
             let name = Bytes::copy_from_slice(owner.unwrap_or_default().as_bytes());
+            // The stream may be assigned meanwhile.
+            writes.require(owner_key(stream), record.map(|record| record.offset));
             writes.put(owner_key(stream), name);
         }
         Ok(())
@@ -202,6 +217,15 @@ impl StreamTenants {
         }
         Ok(Some(owner))
     }
+}
+
+/// The refusal of a tenant's list that might lack a stream of `category`.
+pub(crate) fn unowned_streams(category: &str) -> Fault {
+    let message = format!(
+        "streams of `{category}` belong to no tenant, so this list might lack them; give them one with \
+         `node.tenants()`, or declare the aggregate with `.shared_by_tenants::<…>()`"
+    );
+    Fault::new(FaultCode::WrongState, message)
 }
 
 /// The writes that give `stream`, which exists and has no owner, to `tenant`. They conflict if it has got an owner

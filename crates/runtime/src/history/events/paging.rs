@@ -81,6 +81,7 @@ impl Events {
                     // The event belongs to another tenant. A read across streams skips it, while a read of that one
                     // stream fails.
                     Err(fault) if fault.code() == FaultCode::Denied && scan.stream.is_none() => {
+                        tenants.check_owned(&event.meta).await?;
                         continue;
                     }
                     Err(fault) => return Err(fault),

@@ -5,6 +5,7 @@
 
 use catga_core::{Fault, StreamName, person_record};
 
+use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
 use crate::command::people::{is_recorded, unknown_person};
 
@@ -14,7 +15,11 @@ use crate::command::people::{is_recorded, unknown_person};
 /// # Errors
 /// When there is no such person. Also when `typed` fits two people, as `a/b` fits both `"a/b"` and `("a", "b")`. This
 /// function does not guess then, since an erasure cannot be undone.
-pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<String, Fault> {
+pub(crate) async fn find_person(
+    commands: &Commands,
+    typed: &str,
+    scope: &TenantScope,
+) -> Result<String, Fault> {
     // Catch up first, so that this node knows all people who were added before the request.
     commands.node.current_journal().await?;
 
@@ -31,7 +36,7 @@ pub(crate) async fn find_person(commands: &Commands, typed: &str) -> Result<Stri
         let mut recorded_ids = Vec::new();
         for stream in &streams {
             let id = &stream.as_str()[prefix.as_str().len()..];
-            if is_recorded(commands, id).await? {
+            if is_recorded(commands, id, scope).await? {
                 recorded_ids.push(id);
             }
         }

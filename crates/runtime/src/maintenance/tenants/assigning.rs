@@ -1,4 +1,4 @@
-//! Gives an owner to the streams and people that were recorded without a tenant.
+//! Gives an owner to the streams, people and jobs that were recorded without a tenant.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,15 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::tenants::assignment;
 use crate::scheduler::conflicts::Conflicts;
+use crate::scheduler::listing::RecordScan;
+use crate::sends::stored::StoredSend;
+use crate::sends::{self, SendRecord};
 
 /// The most streams that one effect assigns.
 const BATCH: usize = 200;
+
+/// The most jobs that one effect assigns. It has their payloads.
+const JOBS_BATCH: usize = 8;
 
 pub(super) async fn assign_one(
     commands: &Commands,
@@ -47,8 +53,52 @@ pub(super) async fn assign_all(commands: &Commands, tenant: &str) -> Result<u64,
         }
     }
     assigned += Box::pin(assign_batch(commands, &batch, tenant)).await?;
-    tracing::info!(tenant, assigned, "assigned the streams and people without an owner");
+
+    let mut jobs = RecordScan::new(&*commands.node.journal, sends::PREFIX, "");
+    let mut names = Vec::new();
+    while let Some(job) = jobs.next::<SendRecord>().await? {
+        if job.record.is_assignable() {
+            names.push(job.name);
+        }
+    }
+    for batch in names.chunks(JOBS_BATCH) {
+        assigned += Box::pin(assign_jobs(commands, batch, tenant)).await?;
+    }
+    tracing::info!(tenant, assigned, "assigned the streams, people and jobs without an owner");
     Ok(assigned)
+}
+
+pub(super) async fn assign_job(commands: &Commands, name: &str, tenant: &str) -> Result<(), Fault> {
+    if Box::pin(assign_jobs(commands, &[name.to_owned()], tenant)).await? > 0 {
+        return Ok(());
+    }
+    let job = StoredSend::read(&*commands.node.journal, name).await?;
+    if job.is_some_and(|job| job.record.context.tenant.as_deref() == Some(tenant)) {
+        return Ok(());
+    }
+    let message = format!("there is no job `{name}` that can be assigned");
+    Err(Fault::new(FaultCode::NotFound, message).of_call())
+}
+
+/// Assigns those of the jobs that need an owner, in one effect, and returns their number.
+async fn assign_jobs(commands: &Commands, names: &[String], tenant: &str) -> Result<u64, Fault> {
+    let mut conflicts = Conflicts::default();
+    loop {
+        let journal = commands.node.current_journal().await?;
+        let mut writes = Writes::default();
+        let mut assigned = 0;
+        for name in names {
+            if let Some(job) = StoredSend::read(journal, name).await?
+                && job.record.is_assignable()
+            {
+                writes.append(job.assigning(commands, tenant));
+                assigned += 1;
+            }
+        }
+        if assigned == 0 || !conflicts.must_repeat(commands.request_side_effect(writes).await)? {
+            return Ok(assigned);
+        }
+    }
 }
 
 /// Assigns those of `streams` that have no owner, in one effect, and returns their number.

@@ -2,7 +2,7 @@
 //!
 //! The tenant of a job or a saga is read from its recorded context, since its name need not have it.
 
-use catga_core::{Context, CurrentCall, Fault, StreamName, split_owner};
+use catga_core::{Fault, split_owner};
 use futures_util::future::join_all;
 
 use super::scan::StreamScan;
@@ -12,6 +12,7 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::erase_stored;
 use crate::command::people::keys::RecordedPerson;
+use crate::command::people::shared::shared_person;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::conflicts::Conflicts;
@@ -95,59 +96,39 @@ async fn commit_cancels(commands: &Commands, writes: Writes) -> Result<(), Fault
     if writes.records.is_empty() { Ok(()) } else { commands.request_side_effect(writes).await }
 }
 
-/// Returns the number of erased people.
+/// Returns the number of erased people. If the tenant shares a person, it erases the others and then fails.
 pub(super) async fn erase_people(
     commands: &Commands,
     tenant: &str,
     reason: &str,
 ) -> Result<u64, Fault> {
     let mut scan = StreamScan::of_people(&commands.node);
-    let mut ids = Vec::new();
-    let mut erased = 0;
+    let mut own = Vec::new();
+    // The tenant may share any person who is stored without a tenant.
+    let mut plain = Vec::new();
     while let Some(stream) = scan.next().await? {
-        if let Some(id) = separated_person(commands, &stream)
-            && belongs_to(commands, &stream, id, tenant).await?
-            && matches!(commands.people.recorded_person(id).await?, RecordedPerson::Known { .. })
-        {
-            ids.push(id.to_owned());
+        let Some(id) = separated_person(commands, &stream) else { continue };
+        if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Known { .. }) {
+            continue;
         }
-        if ids.len() == BATCH {
-            erased += erase_batch(commands, &ids, tenant, reason).await?;
-            ids.clear();
+        if commands.streams.tenant_of_person(id).await?.as_deref() == Some(tenant) {
+            own.push(id.to_owned());
+        }
+        if split_owner(id).1.is_none() {
+            plain.push(id.to_owned());
         }
     }
-    Ok(erased + erase_batch(commands, &ids, tenant, reason).await?)
-}
+    let plain = Vec::from_iter(plain.iter().map(String::as_str));
+    let shared = commands.streams.shared_people(&plain).await?;
+    own.retain(|id| !shared.contains_key(id));
 
-/// True if `tenant` owns the person with this `stream` and stored `id`.
-async fn belongs_to(
-    commands: &Commands,
-    stream: &StreamName,
-    id: &str,
-    tenant: &str,
-) -> Result<bool, Fault> {
-    if let (_, Some(owner)) = split_owner(id) {
-        return Ok(owner == tenant);
+    for batch in own.chunks(BATCH) {
+        for erased in join_all(batch.iter().map(|id| erase_stored(commands, id, reason))).await {
+            erased?;
+        }
     }
-    let owner = commands.streams.tenants.owner(stream).await?.flatten();
-    Ok(owner.as_deref() == Some(tenant))
-}
-
-async fn erase_batch(
-    commands: &Commands,
-    ids: &[String],
-    tenant: &str,
-    reason: &str,
-) -> Result<u64, Fault> {
-    // Subscribers of the erasures act for this tenant, and not for that of the caller.
-    let mut context = Context::default();
-    context.tenant = Some(tenant.into());
-    let mut erasures = Vec::new();
-    for id in ids {
-        erasures.push(erase_stored(commands, id, reason));
+    match shared.iter().find(|(_, tenants)| tenants.contains(tenant)) {
+        Some((id, _)) => Err(shared_person(id)),
+        None => Ok(own.len() as u64),
     }
-    for erased in CurrentCall::of(&context).scope(join_all(erasures)).await {
-        erased?;
-    }
-    Ok(ids.len() as u64)
 }

@@ -52,6 +52,8 @@ pub struct SagaHandle<'n> {
     /// The call whose saga this is, if `id` depends on a tenant or a request. An earlier release may have stored it under
     /// another id.
     caller: Option<Box<Context>>,
+    /// The request whose axum handler has made this handle. A saga that its sender has begun comes before that of `id`.
+    request: Option<Box<Context>>,
     /// If set, a repair or a cancel fails unless the saga has this version. See [`at_version`](Self::at_version).
     version: Option<u64>,
     /// The operator's name to record with a repair, from [`by`](Self::by); empty if there is none.
@@ -65,7 +67,14 @@ impl<'n> Sagas<'n> {
             Some("") => SagaId::of_empty_principal(command, key),
             _ => SagaId::new(command, key, principal),
         };
-        SagaHandle { sagas: self.0, id, caller: None, version: None, operator: String::new() }
+        SagaHandle {
+            sagas: self.0,
+            id,
+            caller: None,
+            request: None,
+            version: None,
+            operator: String::new(),
+        }
     }
 
     /// The saga that a call with the context `caller` begins with `command` under `key`.
@@ -141,7 +150,8 @@ impl SagaHandle<'_> {
             Some(caller) => caller.principal.clone(),
             None => self.id.parts().principal.map(Into::into),
         };
-        self.of_owner(principal, Some(tenant.into()))
+        let request = self.request.clone();
+        Self { request, ..self.of_owner(principal, Some(tenant.into())) }
     }
 
     /// Selects the saga that an authenticated `caller` has begun over HTTP. In a handler, pass [`Context::current`].
@@ -152,19 +162,33 @@ impl SagaHandle<'_> {
         self.of_owner(caller.principal.clone(), caller.tenant.clone())
     }
 
-    pub(crate) fn of_owner(self, principal: Option<Arc<str>>, tenant: Option<Arc<str>>) -> Self {
+    pub(crate) fn of_current_call(self) -> Self {
+        let current = Context::current();
+        let of_program = self.of_owner(None, current.tenant.clone());
+        Self { request: current.is_of_request().then(|| Box::new(current)), ..of_program }
+    }
+
+    fn of_owner(self, principal: Option<Arc<str>>, tenant: Option<Arc<str>>) -> Self {
         let SagaParts { command, key, .. } = self.id.parts();
         let mut caller = Context::default();
         caller.principal = principal;
         caller.tenant = tenant;
         let Self { id, caller, .. } = Sagas(self.sagas).of_caller(&command, &key, caller);
-        Self { id, caller, ..self }
+        Self { id, caller, request: None, ..self }
     }
 
     /// The id under which the saga is stored.
     async fn stored_id(&self, journal: &dyn Journal) -> Result<SagaId, Fault> {
-        let Some(caller) = &self.caller else { return Ok(self.id.clone()) };
         let SagaParts { command, key, .. } = self.id.parts();
+        if let Some(request) = &self.request {
+            let mut sender = Context::clone(request);
+            sender.tenant = self.caller.as_ref().and_then(|caller| caller.tenant.clone());
+            let own = SagaId::new(&command, &key, sender.owner_of_key().as_deref());
+            if !journal.stream_page(own.stream(), Offset::ZERO, 1).await?.events.is_empty() {
+                return Ok(own);
+            }
+        }
+        let Some(caller) = &self.caller else { return Ok(self.id.clone()) };
         SagaId::of_key(journal, &command, &key, caller).await
     }
 

@@ -52,7 +52,10 @@ impl SagaId {
             return Self::of_empty_principal(command, key).stored(journal).await;
         }
         if let Some(owner) = context.former_owner_of_key() {
-            let former = Self::new(command, key, Some(owner));
+            let mut former = Self::new(command, key, Some(owner));
+            if context.principal.as_deref() == Some("") {
+                former = Self::of_empty_principal(command, key).stored(journal).await?;
+            }
             if is_former_saga(journal, former.stream(), context).await? {
                 check_not_of_program(context)?;
                 return Ok(former);

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use catga_broker::Unavailable;
-use catga_core::{Fault, FaultCode};
+use catga_core::{Context, Fault, FaultCode};
 use catga_host::{Backoff, timeout};
 
 use crate::command::sends::ids::SagaParts;
@@ -26,9 +26,10 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
     let scheduler = &*sagas.scheduler;
     let SagaParts { command, key, principal } = id.parts();
     let tables = &scheduler.commands.command_tables;
-    // A row cannot begin a saga whose id includes a principal. The saga of a row is identified by its command and key
-    // alone. If the row names a principal, that principal does not become part of the id.
-    if principal.is_some() || !tables.may_send(&command) {
+    // The key of a row's saga belongs to the program, within the row's tenant if it has one. It never belongs to a
+    // caller, even if the row names a principal.
+    let is_of_program = principal.as_deref().is_none_or(is_program_of_tenant);
+    if !is_of_program || !tables.may_send(&command) {
         return Ok(false);
     }
 
@@ -56,4 +57,13 @@ pub(crate) async fn wait_for_sent_row(sagas: &SagaRuntime, id: &SagaId) -> Resul
         );
         Err(Fault::new(FaultCode::DeadlineBeforeStart, message).of_call())
     })
+}
+
+/// True if `owner` is the [owner](Context::owner_of_key) of the program's keys in some tenant: `the program (acme)`.
+fn is_program_of_tenant(owner: &str) -> bool {
+    let parts = owner.strip_suffix(')').and_then(|owner| owner.split_once(" ("));
+    let Some((_, tenant)) = parts else { return false };
+    let mut program = Context::default();
+    program.tenant = Some(tenant.into());
+    program.owner_of_key().as_deref() == Some(owner)
 }

@@ -8,7 +8,7 @@
 //! The path of one message:
 //! - [`intake`] runs on the one node that runs the inbox (its *owner*), and starts the reader for the kind of source.
 //! - [`attempts`] takes a message from a reader, and retries it until its command or its failure is recorded.
-//! - [`mapping`] turns the message into a command.
+//! - [`mapping`] turns the message into a command, and [`tenant`] finds the tenant for which it acts.
 //! - [`message_key`] recognizes a message that is delivered again.
 //! - [`message_effect`] runs the command, and commits the effect.
 //!
@@ -47,6 +47,7 @@ mod row_options;
 pub(crate) mod subscriber;
 mod table_backlog;
 pub(super) mod table_intake;
+mod tenant;
 mod topic_intake;
 mod waiting_rows;
 
@@ -59,6 +60,7 @@ use catga_core::{Command, Retry, SendPolicy, StreamName};
 
 use self::intake::RunIntake;
 use self::mapping::CommandMapping;
+use self::tenant::MapTenant;
 use super::MapError;
 use crate::base::message_type::MessageType;
 use crate::command::admission::check_key_retention;
@@ -98,6 +100,8 @@ pub struct Inbox {
     key_retention: Option<Duration>,
     /// The principal of the inbox's commands.
     principal: Option<Arc<str>>,
+    /// The program's function that finds the tenant of a message.
+    map_tenant: Option<Box<MapTenant>>,
     /// True if the source is the program's own database. The inbox then trusts the principal that a row names.
     is_own_database: bool,
     /// True if the key of a message becomes the key of the saga that its command begins.
@@ -132,6 +136,7 @@ impl Inbox {
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
+            map_tenant: None,
             is_own_database,
             has_saga_keys: is_own_database,
             policy: SendPolicy::default(),
@@ -218,6 +223,18 @@ impl Inbox {
     /// row of the program's own database may name another principal.
     pub fn principal(self, principal: impl Into<Arc<str>>) -> Self {
         Self { principal: Some(principal.into()), ..self }
+    }
+
+    /// Runs the command of each message for the tenant that `tenant_of` returns, unless the message is a row of the
+    /// program's own database that names its tenant. Each tenant has its own ids of messages and keys of sagas.
+    ///
+    /// The message becomes a dead letter if `tenant_of` fails, if the tenant is blank, or if the builder lacks
+    /// `.separate_tenants()`. A producer that can choose the tenant reaches the data of all tenants.
+    pub fn tenant(
+        self,
+        tenant_of: impl Fn(&BrokerMessage) -> Result<String, MapError> + Send + Sync + 'static,
+    ) -> Self {
+        Self { map_tenant: Some(Box::new(tenant_of)), ..self }
     }
 
     /// Limits the attempts at each message, and sets the delays between them. The later messages of a queue or a

@@ -172,8 +172,10 @@ impl Recorder<'_> {
         let stream = event.meta.stream.clone();
         next.change(QueueChange::Failed { stream, parks, event: failed });
         // A failure event belongs to the tenant and the trace of the event that has failed.
-        let context =
-            if writes.events.is_empty() { Context::default() } else { event.meta.context() };
+        let mut context = Context::default();
+        if !writes.events.is_empty() {
+            context = self.owner.commands.streams.tenants.with_owner(event).await?.meta.context();
+        }
         if self.commit(writes, self.owner.wall_time(), &context, None, next).await?.is_some() {
             return Err(StopReason::Fenced);
         }

@@ -15,6 +15,7 @@ use super::layout;
 use crate::base::race::yield_now;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
+use crate::command::streams::tenants::unowned_streams;
 use crate::history::events::StateError;
 
 /// A long read lets other tasks run after this many states.
@@ -143,15 +144,7 @@ impl Indexer {
         let prefix = layout::entry_prefix(number, Some(layout::NO_TENANT));
         let range = KeyRange { prefix, from: Vec::new(), to: vec![AFTER_ALL_KEYS] };
         let count = snapshot.count(&range).map_err(|error| generation.store_fault(&error))?;
-        if count == 0 {
-            return Ok(());
-        }
-        let message = format!(
-            "streams of `{}` belong to no tenant, so this list might lack them; give them one with `node.tenants()`, \
-             or declare the aggregate with `.shared_by_tenants::<…>()`",
-            self.definition.category
-        );
-        Err(Fault::new(FaultCode::WrongState, message))
+        if count == 0 { Ok(()) } else { Err(unowned_streams(self.definition.category)) }
     }
 }
 

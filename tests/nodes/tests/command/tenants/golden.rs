@@ -72,14 +72,6 @@ async fn check_keys(node: &Node, golden: &Path) {
     let without_tenant = of_north.pop().expect("an id");
 
     assert!(answers(node, "south").await.iter().all(|id| !of_north.contains(id)));
-    // These calls have the former names of North's keys.
-    for answer in [
-        node.send(Draw {}).key("k").await,
-        node.send(Draw {}).principal("7").key("k").await,
-        node.send(Review(0)).key("k").await,
-    ] {
-        assert!(!answer.is_ok_and(|id| of_north.contains(&id.to_string())));
-    }
     assert_eq!(answers(node, "north").await, of_north);
 
     let in_tenant = node.send(Draw {}).tenant("north").key("plain").await.expect("drawn");

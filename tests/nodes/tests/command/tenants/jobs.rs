@@ -163,3 +163,33 @@ fn a_job_with_a_tenant_waits_for_a_release_with_the_declaration() {
         assert_eq!(payments_after_reminders(&node).await, [1, 1]);
     });
 }
+
+#[test]
+fn a_tenant_names_a_job_from_before_the_tenants_only_after_its_assignment() {
+    run(1, async |host| {
+        let node = start(&host, without_tenants()).await;
+        node.send(Issue(1)).await.expect("issued");
+        for name in ["removed", "kept"] {
+            node.send(Remind(name.into(), 1)).await.expect("sent");
+        }
+
+        let node = start(&host, billing()).await;
+        let unsend = async || node.send(Unsend("removed".into())).tenant("north").await;
+        let refusal = fault(unsend().await);
+        assert!(refusal.message().contains("assign_job"), "{refusal}");
+        assert_eq!(node.tenants().assign_job("removed", "north").await, Ok(()));
+        assert_eq!(node.tenants().assign_job("removed", "north").await, Ok(()));
+        assert_eq!(
+            code(node.tenants().assign_job("removed", "south").await),
+            Some(FaultCode::NotFound)
+        );
+        assert_eq!(unsend().await, Ok(()));
+
+        // This job is meant to have no tenant.
+        node.send(Remind("own".into(), 1)).await.expect("sent");
+        assert_eq!(node.send(Unsend("own".into())).tenant("north").await, Ok(()));
+        assert_eq!(node.tenants().assign_all("north").await, Ok(2));
+        node.host().sleep(REMINDER + MINUTE).await;
+        assert_eq!(payments(&node, 1).await, 1);
+    });
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use catga::{Limits, NodeHandle};
-use catga_core::key_owners::{FORMER_PROGRAM, GUEST};
+use catga_core::key_owners::{GUEST, OF_CLIENT};
 
 use super::*;
 
@@ -168,10 +168,10 @@ fn a_guest_never_gets_an_answer_of_the_program() {
             node.send(Draw {}).context(guest).await
         };
         let of_guest = draw(GUEST, "new").await.expect("drawn");
-        assert_eq!(draw(FORMER_PROGRAM, "new").await, Ok(of_guest));
+        assert_eq!(draw(OF_CLIENT, "new").await, Ok(of_guest));
 
         let of_program = node.send(Draw {}).key("old").await.expect("drawn");
-        assert_eq!(fault(draw(FORMER_PROGRAM, "old").await).code(), FaultCode::WrongState);
+        assert_eq!(fault(draw(OF_CLIENT, "old").await).code(), FaultCode::WrongState);
         assert_ne!(draw(GUEST, "old").await.expect("drawn"), of_program);
     });
 }

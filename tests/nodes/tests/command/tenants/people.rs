@@ -149,3 +149,55 @@ fn a_bare_number_is_a_person_only_by_request() {
         assert!(is_erased(&node, &name).await);
     });
 }
+
+#[test]
+fn only_an_operator_erases_a_person_whom_tenants_have_shared() {
+    #[derive(Event, Serialize, Deserialize)]
+    #[event(name = "letter.addressed", stream = Letter, key = tenant)]
+    struct Addressed {
+        tenant: String,
+        name: Personal<String>,
+    }
+
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Letter(Personal<String>);
+
+    #[aggregate(name = "letter")]
+    impl Letter {
+        fn addressed(event: &Addressed) -> Self {
+            Self(event.name.clone())
+        }
+    }
+
+    run(1, async |host| {
+        // With global ids, people are stored as in the releases that knew no people of tenants.
+        let node = start(&host, billing().person_ids_are_global()).await;
+        let shared = greet(&node, "north", 7).await;
+        let own = greet(&node, "north", 8).await;
+        let cleared = greet(&node, "north", 9).await;
+        for (tenant, name) in [("north", &own), ("south", &shared)] {
+            let event = Addressed { tenant: tenant.into(), name: name.clone() };
+            within(tenant, node.publish(event)).await.expect("published");
+        }
+
+        let node = start(&host, billing()).await;
+        for tenant in ["north", "south"] {
+            assert_eq!(code(erase(&node, tenant, 7).await), Some(FaultCode::WrongState));
+        }
+        let of_south = greet(&node, "south", 7).await;
+        assert_eq!(code(erase(&node, "south", 7).await), Some(FaultCode::WrongState));
+        assert!(node.people().erase(&("customer", 8), "a letter").await.is_err());
+        assert_eq!(erase(&node, "north", 8).await, Ok(()));
+        assert_eq!(
+            code(node.tenants().clear("north", "it has left").await),
+            Some(FaultCode::WrongState)
+        );
+        assert!(is_erased(&node, &cleared).await);
+        assert!(!is_erased(&node, &shared).await);
+
+        node.erase_person("customer/7", "a letter").await.expect("erased");
+        assert!(is_erased(&node, &shared).await);
+        assert!(!is_erased(&node, &of_south).await);
+        assert_eq!(erase(&node, "south", 7).await, Ok(()));
+    });
+}

@@ -132,6 +132,7 @@ fn across_streams_a_tenant_reads_its_own_events_and_the_shared_ones() {
         run(1, async |host| {
             start(&host, without_tenants()).await.send(Issue(3)).await.expect("issued");
             let node = start(&host, builder).await;
+            node.tenants().assign_all("north").await.expect("assigned");
             issue_two(&node).await;
             node.send(Claim(1)).tenant("north").await.expect("claimed");
             node.send(Review(0)).tenant("north").await.expect("reviewed");
@@ -166,8 +167,10 @@ fn a_stream_from_before_the_tenants_is_for_no_tenant_until_it_is_assigned() {
         assert_eq!(code(node.states::<Invoice>().get(&3).await), None);
         let refusal = fault(node.send(Pay(3)).tenant("north").await);
         assert_eq!(refusal.code(), FaultCode::Denied);
-        assert!(refusal.message().contains("assign"), "{refusal}");
+        assert!(refusal.message().contains("node.tenants()"), "{refusal}");
         assert_eq!(code(invoices_of(&node, "north").await), Some(FaultCode::WrongState));
+        let events = node.events().of_tenant("north").of::<Issued>().page(10).await;
+        assert_eq!(code(events), Some(FaultCode::WrongState));
 
         node.tenants().assign::<Invoice>(&3, "north").await.expect("assigned");
         let check = async |node: &Node| {

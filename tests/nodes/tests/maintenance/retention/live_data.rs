@@ -143,17 +143,24 @@ fn a_forgotten_saga_with_its_order_leaves_at_most_700_bytes() {
     run(1, async |host| {
         let mut limits: Limits = compacting_often();
         limits.ended_sagas = 3 * MINUTE;
-        let node = start(&host, Catga::builder().service(|_| Shop).limits(limits), 64 << 10).await;
+        let shop = || Catga::builder().service(|_| Shop).limits(limits.clone());
+        let node = start(&host, shop(), 64 << 10).await;
         for first in (0..orders).step_by(4) {
             join_all((first..first + 4).map(|order| place(&node, order))).await;
         }
         let each = |dir: &str| bytes_in(&host, dir) as u64 / orders;
         let before = each("/data/journal/history");
         host.advance(20 * MINUTE).await;
-        // The tables of the index that the last checkpoint has merged stay until the next one.
         place(&node, orders).await;
         assert!(node.shutdown().await);
-        let (history, index) = (each("/data/journal/history"), each("/data/journal/index"));
+        let history = each("/data/journal/history");
+        let first_index = each("/data/journal/index");
+
+        // The tables of the index that a checkpoint has merged stay until the next one.
+        let node = start(&host, shop(), 64 << 10).await;
+        place(&node, orders + 1).await;
+        assert!(node.shutdown().await);
+        let index = first_index.min(each("/data/journal/index"));
         eprintln!(
             "a saga has {before} bytes of history, and leaves {history}, and {index} of index"
         );

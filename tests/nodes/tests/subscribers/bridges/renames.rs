@@ -160,9 +160,10 @@ async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
         topic.push(message("b", &Book { note: "fail".to_owned(), ..book("a", 2) }));
         let inbox = Inbox::new(name, topic)
             .map(|it| Ok((it.id.as_deref() == Some("b")).then_some(Draw {})));
-        ledger().name("golden").service(|_| Lottery).take(inbox)
+        // With one salt, the ids in two journals depend only on the origin.
+        ledger().name("golden").saga_id_salt(0).service(|_| Lottery).take(inbox)
     };
-    let at_once = builder(IN).saga_id_salt(0).start().await.expect("it starts");
+    let at_once = builder(IN).start().await.expect("it starts");
     for name in [IN, "new"] {
         let dir = copy_of("bridges/data");
         let node = start_in(dir.path(), builder(name)).await;
@@ -176,7 +177,9 @@ async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
 
     // A later halt of the partition changes no id.
     let (dir, host) = (copy_of("bridges/data"), SkippingHost::current());
-    let node = start_in(dir.path(), drawing(IN, &[], false).host(Arc::new(host.clone()))).await;
+    let node =
+        start_in(dir.path(), drawing(IN, &[], false).saga_id_salt(0).host(Arc::new(host.clone())))
+            .await;
     let has_halted = async || {
         host.skip(Duration::from_millis(200));
         node.dead_letters(IN).await.is_ok_and(|it| it.len() == 2)
@@ -225,7 +228,7 @@ async fn stored_inbox_keeps_its_topic_its_origins_and_its_erasures() {
     }
     let [dir, backups] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges-origins"), dir.path());
-    let node = start(dir.path(), drawing("new", &[1, 2], false)).await;
+    let node = start(dir.path(), drawing("new", &[1, 2], false).saga_id_salt(0)).await;
     node.backup(backups.path()).await.expect("a backup");
     let erased = std::fs::read(backups.path().join("erased-people")).expect("the list");
     assert_eq!(String::from_utf8_lossy(&erased).matches("catga.inbox.").count(), 1);

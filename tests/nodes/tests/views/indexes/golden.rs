@@ -1,4 +1,5 @@
-//! Opens the indexes that an earlier release has stored in `tests/golden/aggregate-indexes`. They are never changed.
+//! Opens the indexes that releases have stored in `tests/golden/aggregate-indexes` and `indexes-of-owners`. They are
+//! never changed.
 //!
 //! `GOLDEN_INDEXES=DIR` makes the test of this build write such a directory.
 
@@ -88,19 +89,19 @@ fn check(golden: &Path) -> bool {
     })
 }
 
-fn stored() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/aggregate-indexes")
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden").join(name)
 }
 
 #[test]
 fn data_and_cursors_of_an_earlier_release_give_the_same_lists() {
-    check(&stored());
+    check(&stored("aggregate-indexes"));
 }
 
 /// A release may change the format, and build the indexes again. It then stores a further directory for this test.
 #[test]
 fn the_stored_files_are_continued_without_a_rebuild() {
-    assert!(check(&stored()));
+    assert!(check(&stored("indexes-of-owners")));
 }
 
 #[test]

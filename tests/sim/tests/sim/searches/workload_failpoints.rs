@@ -63,4 +63,5 @@ searches! {
     detects_pass_outlives_restore: PassOutlivesRestore violates Durability;
     detects_bucket_without_erasures: BucketWithoutErasures violates Completion;
     detects_failure_event_apart: FailureEventApart violates Reads;
+    detects_owner_unchecked: OwnerUnchecked violates Tenants;
 }

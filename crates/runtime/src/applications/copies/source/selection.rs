@@ -3,8 +3,10 @@
 //! A page has the events of the wanted types, the events that end their streams, and the erasures of people if the read
 //! asks for them. If the history has none of these yet, the read waits for new effects.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
-use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent};
+use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName};
 use catga_journal::{ErasedPeople, Filter};
 use prost::Message;
 
@@ -104,6 +106,9 @@ impl<'a> Selection<'a> {
                     page.has_passed_events |= !events.iter().any(cursor::is_cursor);
                     continue;
                 };
+                if effect.context.tenant.is_none() && node.has_tenants() {
+                    effect.context.tenant = assigned_owner(scheduler, &effect).await?;
+                }
                 effect.cause =
                     PassedCause::for_copy(&*node.journal, &events[0].meta).await?.map(Box::new);
 
@@ -187,6 +192,23 @@ impl<'a> Selection<'a> {
             asked_as: None,
         })
     }
+}
+
+/// The one tenant to which the streams of `effect` were assigned. Importers get no assignments.
+async fn assigned_owner(
+    scheduler: &Scheduler,
+    effect: &CopiedEffect,
+) -> Result<Option<String>, Fault> {
+    let tenants = &scheduler.commands.streams.tenants;
+    let mut owners = BTreeSet::new();
+    for event in &effect.events {
+        let stream = StreamName::from_stored(event.stream.as_str());
+        if tenants.separates(stream.category()) {
+            owners.insert(tenants.owner(&stream).await?.flatten());
+        }
+    }
+    let owner = owners.pop_first().flatten();
+    Ok(if owners.is_empty() { owner.as_deref().map(str::to_owned) } else { None })
 }
 
 /// Fails if this node is cut off from its log. Such a node cannot see new events, so an empty page would wrongly tell

@@ -34,7 +34,7 @@ use self::retries::{AttemptError, MessageRetries, RetryWait};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
 use super::failed_message::FailedMessage;
 use super::intake::{Intake, Interruption};
-use super::mapping::HAS_PASSWORD;
+use super::mapping::{HAS_PASSWORD, MappedMessage};
 use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
@@ -144,14 +144,14 @@ impl Intake<'_> {
         let completed = unpacked.with_attributes_of_other_bindings();
         let message = completed.as_ref().unwrap_or(&unpacked);
 
-        let Some(command) = self.map(message, &arrival).transpose() else {
+        let Some(mapped) = self.map(message, &arrival) else {
             return Ok(MessageOutcome::Ignored);
         };
-        if command.as_ref().is_err_and(|error| error == HAS_PASSWORD) {
+        if mapped.command.as_ref().is_err_and(|error| error == HAS_PASSWORD) {
             self.hold_until_skipped(work).await?;
         }
 
-        let mut pending = self.prepare(message, &arrival, command);
+        let mut pending = self.prepare(message, &arrival, mapped);
         let mut retries = MessageRetries::default();
         loop {
             while (self.is_paused)() {
@@ -180,6 +180,10 @@ impl Intake<'_> {
                 }
             }
 
+            // A failed message is recorded for no tenant: its tenant may be the very reason why the node refuses it.
+            if pending.command.is_err() {
+                pending.context.tenant = None;
+            }
             pending.context.failed_attempts = retries.failed_attempts();
             let effect = self.effect_of(message, &arrival, &pending);
             let attempted = match &pending.command {
@@ -226,16 +230,12 @@ impl Intake<'_> {
         Ok(())
     }
 
-    /// Maps `message` to its command. Returns `None` if the inbox ignores the message.
-    fn map(
-        &self,
-        message: &BrokerMessage,
-        arrival: &Arrival<'_>,
-    ) -> Result<Option<EncodedCommand>, String> {
+    /// Maps `message` to its command and its tenant. Returns `None` if the inbox ignores the message.
+    fn map(&self, message: &BrokerMessage, arrival: &Arrival<'_>) -> Option<MappedMessage> {
         // Tell the supervisor about the attempt first: a mapping is the program's code, and may crash the process.
         match arrival.work.begin(arrival.supervised_item("map", message)) {
-            Ok(_attempt) => self.target.inbox.command_of(message),
-            Err(crashed) => Err(crashed.to_string()),
+            Ok(_attempt) => self.target.inbox.map_message(message, &self.handlers.commands.node),
+            Err(crashed) => Some(MappedMessage { command: Err(crashed.to_string()), tenant: None }),
         }
     }
 
@@ -249,15 +249,17 @@ impl Intake<'_> {
         Ok(())
     }
 
-    /// Derives what all attempts at `message` share. `command` is the result of its mapping.
+    /// Derives what all attempts at `message` share.
     fn prepare(
         &self,
         message: &BrokerMessage,
         arrival: &Arrival<'_>,
-        mut command: Result<EncodedCommand, String>,
+        mapped: MappedMessage,
     ) -> PendingMessage {
+        let MappedMessage { mut command, tenant } = mapped;
         let inbox = &self.target.inbox;
-        let key = inbox.message_key(message, command.as_ref().ok(), &self.handlers.catalog);
+        let catalog = &self.handlers.catalog;
+        let key = inbox.message_key(message, command.as_ref().ok(), tenant.as_deref(), catalog);
         if key.is_none() && command.is_ok() {
             if inbox.deduplicates && !inbox.allows_missing_ids {
                 command = Err(NO_ID.to_owned());
@@ -266,7 +268,7 @@ impl Intake<'_> {
             }
         }
 
-        let mut context = inbox.context_of(message);
+        let mut context = inbox.context_of(message, tenant);
         if let Some(tracer) = &self.handlers.commands.node.tracer {
             context.trace = context.trace.map(|trace| tracer.admit(trace));
         }

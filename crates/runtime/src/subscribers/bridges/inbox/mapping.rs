@@ -13,6 +13,8 @@ use catga_core::{
 };
 
 use super::Inbox;
+use super::tenant::check_tenant;
+use crate::base::context::NodeContext;
 use crate::base::message_type::MessageType;
 use crate::subscribers::bridges::MapError;
 use crate::subscribers::bridges::cloud_event::{self, type_of};
@@ -30,6 +32,14 @@ pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Pa
 #[derive(Debug, thiserror::Error)]
 #[error("{HAS_PASSWORD}")]
 struct HasPassword;
+
+/// What an inbox has read from a message that it does not ignore.
+pub(super) struct MappedMessage {
+    /// The command, or the text for the dead letter.
+    pub(super) command: Result<EncodedCommand, String>,
+    /// Also set if the message has failed, so that it does not pass for a duplicate of another tenant's message.
+    pub(super) tenant: Option<Arc<str>>,
+}
 
 /// Turns some messages into commands of one type.
 pub(super) struct CommandMapping {
@@ -94,10 +104,7 @@ impl CommandMapping {
         inbox: &Inbox,
         message: &BrokerMessage,
     ) -> Result<Option<EncodedCommand>, String> {
-        let mapped = catch_unwind(AssertUnwindSafe(|| (self.map)(inbox, message)))
-            .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_message(&*panic)).into()));
-
-        mapped.map_err(|error| {
+        catching_panics(|| (self.map)(inbox, message)).map_err(|error| {
             // `Intake::take` recognizes this error by its exact text, so it gets no prefix.
             if error.is::<HasPassword>() {
                 return error.to_string();
@@ -110,12 +117,24 @@ impl CommandMapping {
 }
 
 impl Inbox {
-    /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
-    /// dead letter of the message.
-    pub(super) fn command_of(
+    /// Reads the command and the tenant of `message`. Returns `None` if the inbox ignores the message.
+    pub(super) fn map_message(
         &self,
         message: &BrokerMessage,
-    ) -> Result<Option<EncodedCommand>, String> {
+        node: &NodeContext,
+    ) -> Option<MappedMessage> {
+        let command = self.command_of(message).transpose()?;
+        let (tenant, checked) = match self.tenant_of(message) {
+            Ok(tenant) => (tenant.clone(), check_tenant(node, tenant.as_deref())),
+            Err(error) => (None, Err(error)),
+        };
+        let command = command.and_then(|command| checked.map(|()| command));
+        Some(MappedMessage { command, tenant })
+    }
+
+    /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
+    /// dead letter of the message.
+    fn command_of(&self, message: &BrokerMessage) -> Result<Option<EncodedCommand>, String> {
         // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
         // valid, so this one is invalid. Fail even with `ignore_others`: its type is unknown, so it might be a message
         // that the inbox wants.
@@ -157,7 +176,7 @@ impl Inbox {
     }
 
     /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.
-    fn guard_personal<R>(&self, map: impl FnOnce() -> R) -> R {
+    pub(super) fn guard_personal<R>(&self, map: impl FnOnce() -> R) -> R {
         if self.trusts_personal {
             Decryption::allow_stored_in(map)
         } else {
@@ -171,16 +190,23 @@ impl Inbox {
     }
 
     /// The context in which the command of `message` runs.
-    pub(super) fn context_of(&self, message: &BrokerMessage) -> Context {
+    pub(super) fn context_of(&self, message: &BrokerMessage, tenant: Option<Arc<str>>) -> Context {
         let mut context = cloud_event::context_of(message);
         context.principal = match message.attribute(CommandRow::PRINCIPAL) {
             // At a broker, any producer could set this attribute. Only the program's own database is trusted.
             Some(named) if self.is_own_database && !named.is_empty() => Some(Arc::from(named)),
             _ => self.principal.clone(),
         };
+        context.tenant = tenant;
         context.key_retention = self.key_retention;
         context
     }
+}
+
+/// Calls a function of the program, and turns its panic into an error.
+pub(super) fn catching_panics<R>(map: impl FnOnce() -> Result<R, MapError>) -> Result<R, MapError> {
+    catch_unwind(AssertUnwindSafe(map))
+        .unwrap_or_else(|panic| Err(format!("panicked: {}", panic_message(&*panic)).into()))
 }
 
 /// Validates and encodes the command of a message.

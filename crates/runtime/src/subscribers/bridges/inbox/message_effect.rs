@@ -106,9 +106,9 @@ impl MessageEffect<'_> {
             if let Some(json) = row_options {
                 apply_row_options(json, commands.node.host.wall_ms(), &mut sends[0])?;
                 if commands.node.has_tenants() {
-                    writes
-                        .conditions
-                        .extend(Box::pin(give_owners(&commands.node, context, &mut sends)).await?);
+                    writes.conditions.extend(
+                        Box::pin(give_owners(&commands.node, context, &mut sends, None)).await?,
+                    );
                 }
                 replaced =
                     Some(Box::pin(check_replaced(&commands.node, context, &sends, None)).await?);

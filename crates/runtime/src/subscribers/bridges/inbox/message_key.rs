@@ -15,7 +15,7 @@
 //! headers when it retries, and the function may put the current time into the command.
 
 use catga_broker::{BrokerMessage, bytes_of};
-use catga_core::{EncodedCommand, Fault, MessageId};
+use catga_core::{EncodedCommand, Fault, MessageId, owned_name};
 use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::Journal;
 use serde_json::Value;
@@ -99,6 +99,7 @@ impl Inbox {
         &self,
         message: &BrokerMessage,
         command: Option<&EncodedCommand>,
+        tenant: Option<&str>,
         catalog: &Catalog,
     ) -> Option<MessageKey> {
         if !self.deduplicates {
@@ -110,7 +111,15 @@ impl Inbox {
             let hash = if has_custom_mapping { command_hash(command, catalog) } else { 0 };
             HashedCommand { name: &command.name, hash }
         });
-        MessageKey::of(self.key_scope(), message, command, has_custom_mapping)
+        let mut message_key =
+            MessageKey::of(self.key_scope(), message, command, has_custom_mapping)?;
+        // The producers of two tenants may choose the same id. The id of a row is unique in its database.
+        if let Some(tenant) = tenant
+            && !self.is_own_database
+        {
+            message_key.key.key = derived_key(&owned_name(message_key.as_str(), tenant));
+        }
+        Some(message_key)
     }
 }
 

@@ -42,13 +42,13 @@ impl DeadLetterRerun<'_> {
                 // Read CloudEvents attributes from headers whose prefix is meant for another kind of broker. The
                 // message may have been stored without those attributes.
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
-                let mapped = inbox.command_of(&message).map_err(WorkError::plain)?;
 
                 // If this release ignores the message, only `writes` are committed, below.
-                if let Some(command) = mapped {
+                if let Some(mapped) = inbox.map_message(&message, &commands.node) {
+                    let command = mapped.command.map_err(WorkError::plain)?;
                     let effect = MessageEffect {
                         handlers: self.handlers,
-                        context: &inbox.context_of(&message),
+                        context: &inbox.context_of(&message, mapped.tenant),
                         origin: self.fallback_origin,
                         // The idempotency key was already recorded with the failed message.
                         key: None,
@@ -98,7 +98,9 @@ impl DeadLetterRerun<'_> {
 
         // The name of the inbox is taken from the event's stream, because the inbox may have been renamed.
         let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", self.event.meta.stream.key());
-        if let Some(key) = self.inbox.message_key(message, Some(command), &self.handlers.catalog) {
+        // A message that was stored without its origin had no tenant.
+        let key = self.inbox.message_key(message, Some(command), None, &self.handlers.catalog);
+        if let Some(key) = key {
             return Ok(Some(origin(key.as_str())));
         }
 

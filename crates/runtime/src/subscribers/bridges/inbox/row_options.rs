@@ -1,4 +1,4 @@
-//! Gives the send of a row the options of its `catga.send`: a delay, a name and a limit of concurrency.
+//! Reads the options of a row's `catga.send`: its tenant, and the delay, the name and the limit of its send.
 
 use std::time::Duration;
 
@@ -8,9 +8,21 @@ use catga_core::{Due, Fault, StagedSend};
 use super::Inbox;
 
 impl Inbox {
-    /// The options of `message` as JSON; `None` unless it is a row with options.
+    /// The options of `message` as JSON; `None` unless it is a row with options for a send.
     pub(super) fn row_options_of<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
-        // At a broker, any producer could set this attribute, and replace a send of the program by its name.
+        let json = self.trusted_options(message)?;
+        // A tenant alone does not make the row a send, which would lose the order of its key.
+        let needs_no_send = RowOptions::parse(json).is_ok_and(|options| !options.needs_send());
+        if needs_no_send { None } else { Some(json) }
+    }
+
+    /// The tenant that the row `message` names. If its options are unreadable, [`apply_row_options`] fails the row.
+    pub(super) fn tenant_of_row(&self, message: &BrokerMessage) -> Option<String> {
+        RowOptions::parse(self.trusted_options(message)?).ok()?.tenant
+    }
+
+    fn trusted_options<'m>(&self, message: &'m BrokerMessage) -> Option<&'m str> {
+        // At a broker, any producer could set this attribute, and so choose a tenant or replace a send by its name.
         if self.is_own_database { message.attribute(CommandRow::OPTIONS) } else { None }
     }
 }

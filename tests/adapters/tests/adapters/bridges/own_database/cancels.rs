@@ -44,6 +44,24 @@ async fn a_cancel_right_after_the_commit_stops_the_saga() {
 }
 
 #[tokio::test]
+async fn a_cancel_finds_the_saga_of_a_row_only_in_its_tenant() {
+    let db = Database::start().await;
+    let inbox = Inbox::new(IN, db.commands()).command::<Ship>();
+    let builder = Catga::builder().service(|_| Shipping).separate_tenants().take(inbox);
+    let node = builder.start().await.expect("it starts");
+    // The second cancel would fail if both rows had begun one saga.
+    for tenant in ["north", "south (2)"] {
+        db.run(&format!("select catga.send('ship', 'a', '{{}}', tenant => '{tenant}')")).await;
+        let saga = node.saga::<Ship>("a").tenant(tenant);
+        saga.cancel("the customer has called").await.expect("cancelled");
+        let has_answered = async || saga.status().await.expect("a status").answer.is_some();
+        WAIT.until_async("the saga has answered", has_answered).await;
+    }
+    let unknown = node.saga::<Ship>("a").tenant("west").cancel("").await.expect_err("no saga");
+    assert_eq!(unknown.code(), FaultCode::NotFound);
+}
+
+#[tokio::test]
 async fn a_cancel_can_be_retried_while_the_row_or_its_send_waits() {
     let db = Database::start().await;
     let mut limits = Limits::default();

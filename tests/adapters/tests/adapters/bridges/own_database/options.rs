@@ -1,4 +1,4 @@
-//! Rows with a delay, a name or a limit of concurrency.
+//! Rows with a tenant, a delay, a name or a limit of concurrency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,8 @@ use super::super::ledger::{book, ledger, numbers, wait_until_counted, wait_until
 use super::{Book, Database, IN, Inbox, Postgres, Transfer, WAIT, books, run};
 
 const FIRST_SCHEMA: &str = include_str!("../../../../../golden/own-database/database.sql");
+const SCHEMA_WITHOUT_TENANTS: &str =
+    include_str!("../../../../../golden/own-database-options/database.sql");
 const HOUR: Duration = Duration::from_hours(1);
 
 /// The statement that books `number` with `key`, which is a literal, and with `options`.
@@ -133,6 +135,9 @@ async fn invalid_options_fail_the_transaction_and_name_their_cause() {
         ("concurrency => 1, concurrency_key => repeat('a', 513)", "`concurrency_key` must have"),
         ("concurrency => 1", "need each other"),
         ("concurrency_key => 'ann'", "need each other"),
+        ("tenant => ''", "not blank"),
+        ("tenant => ' '", "not blank"),
+        ("tenant => repeat('a', 256)", "`tenant` must be 1 to 255 bytes"),
         ("named => 'a', inbox => 'none'", "there is no inbox"),
     ] {
         let sent = client.batch_execute(&book_with(1, "null", options)).await;
@@ -161,6 +166,62 @@ async fn no_call_is_ambiguous_once_the_first_schema_is_replaced() {
     let sql = "select catga.send($1, $2, $3, after => make_interval(secs => $4), named => $5)";
     client.execute(sql, &[&"a", &"k", &r#"{"n":1}"#, &1.5_f64, &"n"]).await.expect("sent");
     assert_eq!(db.run("select sum((body::json->>'n')::int) from catga.commands").await, "55");
+}
+
+#[tokio::test]
+async fn no_call_is_ambiguous_once_the_schema_without_tenants_is_replaced() {
+    let db = Database::without_schema();
+    db.run(SCHEMA_WITHOUT_TENANTS).await;
+    db.run(Postgres::COMMANDS_SQL).await;
+    let client = db.client().await;
+    for name in ["", "::text", "::varchar"] {
+        for key in ["", "::text", "::varchar"] {
+            for body in ["", "::text", "::varchar", "::bytea", "::json", "::jsonb"] {
+                for options in ["", ", named => 'n'", ", tenant => 'north'"] {
+                    let arguments = format!("'a'{name}, 'k'{key}, '1'{body}{options}");
+                    run(&client, &format!("select catga.send({arguments})")).await;
+                }
+            }
+        }
+    }
+    let sql = "select catga.send($1, $2, $3, tenant => $4)";
+    client.execute(sql, &[&"a", &"k", &"1", &"north"]).await.expect("sent");
+    assert_eq!(db.run("select count(*) from catga.commands where inbox ~ 'north'").await, "55");
+}
+
+#[tokio::test]
+async fn the_tenant_of_a_row_comes_before_that_of_its_inbox_and_makes_no_send() {
+    let db = Database::start().await;
+    let inbox = db.inbox().tenant(|_| Ok("south".to_owned()));
+    let node = ledger().separate_tenants().take(inbox).start().await.expect("it starts");
+    // As a send, the command would wait.
+    node.pauses().pause(Pausable::Sends, "ledger.book", "ann", "").await.expect("paused");
+    db.run(&book_with(1, "'k'", "tenant => 'north'")).await;
+    db.run(&book_with(2, "'k'", "tenant => null")).await;
+
+    let letters = wait_until_letters(&node, IN, 1).await;
+    assert!(letters[0].error.contains("belongs to another tenant"), "{letters:?}");
+    assert_eq!(numbers(&node).await, [1]);
+    let sent = db.commands().sent::<Book>().await.expect("the rows");
+    assert_eq!(sent[0].tenant.as_deref(), Some("north"));
+}
+
+#[tokio::test]
+async fn a_row_with_a_tenant_is_a_dead_letter_until_the_program_has_tenants() {
+    let db = Database::start().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+    db.run(&book_with(1, "'k'", "tenant => 'north', after => '0 seconds'")).await;
+    let letter = wait_until_letters(&node, IN, 1).await.remove(0);
+    assert!(letter.error.contains("`.separate_tenants()`"), "{letter:?}");
+    db.wait_until_taken().await;
+    node.shutdown().await;
+
+    let builder = ledger().separate_tenants().take(db.inbox());
+    let node = builder.data_dir(dir.path()).start().await.expect("it starts");
+    node.retry_dead_letter(IN, letter.position, letter.index).await.expect("requested");
+    assert_eq!(wait_until_counted(&node, 1).await, [1]);
+    node.shutdown().await;
 }
 
 #[tokio::test]
@@ -193,7 +254,7 @@ async fn a_running_inbox_takes_options_as_soon_as_the_schema_is_applied() {
 #[tokio::test]
 async fn the_first_rows_with_options_stay_readable() {
     let db = Database::without_schema();
-    db.run(include_str!("../../../../../golden/own-database-options/database.sql")).await;
+    db.run(SCHEMA_WITHOUT_TENANTS).await;
     let node = ledger().take(db.inbox()).start().await.expect("it starts");
     db.wait_until_taken().await;
     assert_eq!(wait_until_counted(&node, 1).await, [2]);

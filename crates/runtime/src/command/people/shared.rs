@@ -1,0 +1,101 @@
+//! Finds the people whom several tenants share, since an earlier release has stored them without a tenant.
+//!
+//! Such a person has one key. So the erasure by one tenant would destroy the data of the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode, Offset, person_record};
+use catga_journal::Filter;
+
+use crate::base::race::yield_now;
+use crate::command::streams::Streams;
+
+/// The number of events in one read.
+const PAGE: usize = 512;
+
+/// For each shared person, the tenants that have its data.
+pub(crate) type SharedPeople = BTreeMap<String, BTreeSet<Arc<str>>>;
+
+impl Streams {
+    /// Those of the people with these stored `ids` whose data is in the events of several tenants. It reads the history
+    /// since the first of them was added.
+    pub(crate) async fn shared_people(&self, ids: &[&str]) -> Result<SharedPeople, Fault> {
+        let journal = &*self.node.journal;
+        let end = journal.applied().get();
+        let mut after = end;
+        let mut people = SharedPeople::new();
+        for id in ids {
+            let stream = person_record(id);
+            let page = journal.stream_page(&stream, Offset::ZERO, 1).await?;
+            let Some(added) = page.events.first() else { continue };
+            after = after.min(added.meta.position.offset);
+            let owner = self.tenants.owner(&stream).await?.flatten();
+            people.insert((*id).to_owned(), owner.into_iter().collect());
+        }
+
+        while after < end {
+            yield_now().await;
+            let page = journal.page(after, &Filter::All, PAGE).await?;
+            for event in &page.events {
+                let Some(tenant) = &event.meta.tenant else { continue };
+                for id in people_in(&event.payload) {
+                    if let Some(tenants) = people.get_mut(&id) {
+                        tenants.insert(Arc::clone(tenant));
+                    }
+                }
+            }
+            after = page.upto;
+        }
+        people.retain(|_, tenants| tenants.len() > 1);
+        Ok(people)
+    }
+}
+
+/// The refusal to erase the shared person `id` for one tenant.
+pub(crate) fn shared_person(id: &str) -> Fault {
+    let id = person_record(id).key().into_owned();
+    let message = format!(
+        "several tenants have data of the person `{id}` under one key; an operator can erase it for all of them \
+         with `catga people erase {id}`"
+    );
+    Fault::new(FaultCode::WrongState, message).of_call()
+}
+
+/// The people of whom `payload` has a `Personal`. It is not decoded, since this release may no longer know its type.
+fn people_in(payload: &[u8]) -> impl Iterator<Item = String> {
+    let after = move |field: &'static [u8]| {
+        memchr::memmem::find_iter(payload, field).map(move |at| &payload[at + field.len()..])
+    };
+    let in_message_pack = after(b"\xa6person").filter_map(|mut rest| {
+        let id = rmp_serde::from_read(&mut rest).ok()?;
+        rest.starts_with(b"\xa9encrypted").then_some(id)
+    });
+    let in_json = after(br#""person":"#).filter_map(|rest| {
+        let mut texts = serde_json::Deserializer::from_slice(rest).into_iter();
+        let id = texts.next()?.ok()?;
+        rest[texts.byte_offset()..].starts_with(br#","encrypted""#).then_some(id)
+    });
+    in_message_pack.chain(in_json)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_encrypted_values_count_in_both_formats() {
+        #[derive(serde::Serialize)]
+        struct Personal {
+            person: &'static str,
+            encrypted: &'static str,
+        }
+
+        let value = |person| Personal { person, encrypted: "00" };
+        let event = (value("customer/7"), serde_json::json!({ "person": "named" }), value("a\"b"));
+        let packed = rmp_serde::to_vec_named(&event).expect("encoded");
+        for payload in [packed, serde_json::to_vec(&event).expect("encoded")] {
+            assert_eq!(Vec::from_iter(people_in(&payload)), ["customer/7", "a\"b"]);
+        }
+    }
+}
