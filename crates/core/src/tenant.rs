@@ -18,9 +18,10 @@ pub fn check_owner(category: &str, owner: Option<&str>, tenant: Option<&str>) ->
     match (owner, tenant) {
         _ if owner == tenant => Ok(()),
         (_, None) => Err(needs_tenant(category)),
-        (Some(_), Some(_)) => {
-            Err(Fault::denied(format!("this `{category}` belongs to another tenant")))
-        }
+        (Some(_), Some(_)) => Err(Fault::denied(format!(
+            "this `{category}` belongs to another tenant; if each tenant needs one with this key, put the tenant \
+             into the key"
+        ))),
         (None, Some(_)) => Err(needs_owner(category)),
     }
 }
@@ -29,8 +30,8 @@ pub fn check_owner(category: &str, owner: Option<&str>, tenant: Option<&str>) ->
 #[cold]
 pub fn needs_owner(category: &str) -> Fault {
     Fault::denied(format!(
-        "this `{category}` belongs to no tenant; give it one with `node.tenants()`, or declare the aggregate with \
-         `.shared_by_tenants::<…>()`"
+        "this `{category}` belongs to no tenant; give it one with `node.tenants().assign(…)` or `assign_all(…)`. Only \
+         if every tenant may read and change it, declare `.shared_by_tenants::<…>()`"
     ))
 }
 
@@ -47,8 +48,8 @@ pub fn needs_tenant(category: &str) -> Fault {
 #[cold]
 pub fn person_needs_tenant() -> Fault {
     Fault::denied(
-        "a person belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first, or declare \
-         `.person_ids_are_global()` on the builder",
+        "a person belongs to a tenant, and the call has none; write `tx.for_tenant(…)` first. Only if every tenant \
+         may use and erase each person, declare `.person_ids_are_global()`",
     )
 }
 

@@ -165,7 +165,7 @@ impl Routes {
     /// principal's cookie gets 403, except at the routes of [`merge_open`](Self::merge_open) and
     /// [`fallback_open`](Self::fallback_open).
     ///
-    /// Such guests share their own idempotency keys, which need at least 16 characters. The `Location` of a guest's saga
+    /// Such guests share their own idempotency keys. The `Location` of a guest's saga
     /// has a token, without which it gives 404.
     ///
     /// Requests without a principal still reach `/metrics`, `/cluster/status`, the API page and your axum routes.

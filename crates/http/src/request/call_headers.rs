@@ -97,6 +97,10 @@ impl CallHeaders {
     pub(crate) fn set_guest(&mut self, key_owner: &str) {
         self.context.key_owner = Some(key_owner.into());
         self.has_context = true;
+    }
+
+    /// Refuses a key that another guest could guess.
+    pub(crate) fn require_long_key(&mut self) {
         if self.context.key.as_ref().is_some_and(|key| key.len() < ANONYMOUS_KEY_BYTES_MIN) {
             let detail = "must have at least 16 characters without a credential; use a UUID";
             self.invalid.push(Invalid::header("Idempotency-Key", detail));

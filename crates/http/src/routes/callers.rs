@@ -15,7 +15,6 @@ use crate::auth::callers::Callers;
 use crate::auth::passes::Passes;
 use crate::auth::rates::{RateLimiter, RateOptions};
 use crate::auth::slots::Slots;
-use crate::server::from_env;
 use crate::{Authentication, Rate};
 
 const FAILURES_WITHOUT_CALLERS: &str = "`http.failed_authentications` has no effect without callers; set \
@@ -343,8 +342,7 @@ impl AccessOptions {
             operator_grant: settings.operator_grant.clone(),
             ids_are_global: self.ids_are_global,
             knows_callers: has_callers || settings.principal.is_some(),
-            is_public: self.is_public
-                || matches!(from_env::settings(node).http.public.or_built_in(), Ok(true)),
+            is_public: self.is_public || settings.is_public,
             has_tenants: node.has_tenants(),
             has_layers,
             hides_reasons: settings.hides_reasons,

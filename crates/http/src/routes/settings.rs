@@ -35,6 +35,8 @@ pub(crate) struct RouteSettings {
     /// True if only operators see why the node is unhealthy, even without callers. A program that serves the port
     /// itself may authenticate only its own routes.
     pub(crate) hides_reasons: bool,
+    /// The setting `http.public`.
+    pub(crate) is_public: bool,
 }
 
 impl RouteSettings {
@@ -61,6 +63,7 @@ impl Default for RouteSettings {
             errors: ErrorStyle::default(),
             outer: None,
             hides_reasons: false,
+            is_public: false,
         }
     }
 }

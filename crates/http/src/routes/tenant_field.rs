@@ -20,7 +20,7 @@ pub(super) fn fill_tenant_fields(routes: &mut Routes, access: &Access, faults: &
         unused.retain(|name| !operation.fields.by_name.contains_key(*name));
         let mut checked = fill(operation, declared, admits_readers);
         if checked.is_ok() && access.has_tenants {
-            checked = refuse_tenant_of_client(operation);
+            checked = refuse_tenant_of_client(operation, declared);
         }
         if let Err(why) = checked {
             faults.push(format!("{} {}: {why}", operation.method, operation.path));
@@ -88,9 +88,10 @@ fn fill(
 }
 
 /// Fails if the client would set a field with a name such as `tenant`, which the program has not declared.
-fn refuse_tenant_of_client(operation: &Operation) -> Result<(), String> {
+fn refuse_tenant_of_client(operation: &Operation, declared: &[String]) -> Result<(), String> {
     let Operation { policy, annotated_fields, message, schema, .. } = operation;
-    if policy.is_for_any_tenant {
+    let names_its_clients = policy.is_open || policy.for_operators || !policy.grants.is_empty();
+    if policy.is_for_any_tenant && names_its_clients {
         return Ok(());
     }
     let filled: Vec<_> = policy.fields.names().collect();
@@ -99,7 +100,11 @@ fn refuse_tenant_of_client(operation: &Operation) -> Result<(), String> {
         // An attribute may give the field another name in JSON.
         names.extend(annotated_fields.iter().map(ToString::to_string));
     }
-    match names.into_iter().find(|name| plain(name) == "tenant") {
+    match names.into_iter().find(|name| plain(name) == "tenant" || declared.contains(name)) {
+        Some(name) if policy.is_for_any_tenant => Err(format!(
+            "with `.any_tenant()`, a caller of one tenant could set `{name}` to another; add `.needs(…)` with a grant \
+             that only your own staff has"
+        )),
         Some(name) => Err(format!(
             "the client would set `{name}` within `{message}`; keep the tenant only in a field of the message itself, \
              and fill that with `Routes::tenant_field(\"{name}\")` or `.tenant_is(\"{name}\")`, {WAY_OUT}"

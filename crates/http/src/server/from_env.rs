@@ -18,9 +18,14 @@ use crate::server::origins::CorsOrigin;
 use crate::{AdminToken, ServeError};
 
 /// The settings of the node's configuration, or else those in the variables of the process.
-pub(crate) fn settings(node: &Node) -> Arc<Settings> {
+pub(super) fn settings(node: &Node) -> Arc<Settings> {
     let of_process = || Arc::new(SETTINGS.read(&Environment::of_process()));
     node.configured_settings().cloned().unwrap_or_else(of_process)
+}
+
+/// The setting `http.public`. A server beyond loopback reports an invalid value.
+pub(super) fn is_public(http: &HttpSettings) -> bool {
+    matches!(http.public.or_built_in(), Ok(true))
 }
 
 /// The address to listen on. The default is loopback because a server authenticates no callers by default.

@@ -74,7 +74,8 @@ impl Routes {
             tracing::warn!(%error, "there are no operator routes");
             RouteSettings::default()
         });
-        let settings = RouteSettings { outer, ..settings };
+        let is_public = from_env::is_public(&from_env::settings(&node).http);
+        let settings = RouteSettings { outer, is_public, ..settings };
         let router = routes.assemble(node, &settings)?.regular;
         let mut roots = vec!["catga"];
         if settings.admin.is_some() {

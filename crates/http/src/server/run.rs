@@ -48,6 +48,7 @@ impl Server {
             proxies,
             tls,
             backups,
+            is_public: from_env::is_public(&all.http),
             ..RouteSettings::default()
         })
     }

@@ -92,14 +92,6 @@ async fn a_guest_cannot_use_up_a_key_of_the_program() {
 }
 
 #[tokio::test]
-async fn only_the_key_of_a_guest_must_be_long() {
-    let app = start().await;
-    let short = as_guest(&app, "POST /pay", "o-17").await;
-    assert!(short.errors()[0].contains("at least 16 characters"));
-    assert_eq!(app.send("POST /pay", &[ANN, ("idempotency-key", "o-17")], "").await.status, 204);
-}
-
-#[tokio::test]
 async fn the_location_of_a_guests_saga_needs_its_token() {
     let routes = || Routes::new("").open_api_page().route("/track", post::<Track>().open());
     for routes in [routes().callers(by_header), routes().principal(|_| None), routes().public()] {

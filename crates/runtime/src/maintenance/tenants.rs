@@ -9,19 +9,21 @@ mod clearing;
 mod scan;
 
 use catga_core::{
-    Aggregate, Boundary, Fault, StreamKey, StreamName, check_tenant_name, person_id, person_record,
+    Aggregate, Boundary, Context, Fault, StreamKey, StreamName, check_tenant_name, person_id,
+    person_record,
 };
 
 use self::scan::StreamScan;
 use crate::base::context::last_event;
 use crate::base::failure_events::send_name;
 use crate::command::Commands;
+use crate::command::streams::tenants::unowned_streams;
 
 /// Assigns streams and people to a tenant, and removes what a tenant has. Get it from
 /// [`Node::tenants`](crate::Node::tenants).
 ///
-/// It works on any node, whatever the tenant of the current call is. Each method is safe to repeat, so call it again
-/// after a fault or a crash. **On shards it covers only the shard of this node**: call it on each shard.
+/// It works on any node. The call of one tenant gets `denied` for another. Each method is safe to repeat, so call it
+/// again after a fault or a crash. **On shards it covers only the shard of this node**: call it on each shard.
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
@@ -122,8 +124,8 @@ impl<'n> Tenants<'n> {
     /// **On shards this covers only the shard of this node.** Call it on each shard.
     ///
     /// # Errors
-    /// When the journal cannot be read or written. `wrong-state` if the tenant shares a person since an earlier
-    /// release; all else is then cleared.
+    /// When the journal cannot be read or written. `wrong-state` if a person has no owner, or is shared with the
+    /// tenant since an earlier release; all else is then cleared.
     pub async fn clear(self, tenant: &str, reason: &str) -> Result<ClearedTenant, Fault> {
         check(self.0, tenant)?;
         let jobs = Box::pin(clearing::discard_jobs(self.0, tenant)).await?;
@@ -138,7 +140,7 @@ impl TenantStreams<'_> {
     /// The next stream that began before the first call; `None` after the last one.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// When the journal cannot be read. `wrong-state` at a stream without an owner, which may be the tenant's.
     ///
     /// # Cancel safety
     /// After a fault or a dropped future a stream may be missing, so begin a new list.
@@ -150,7 +152,8 @@ impl TenantStreams<'_> {
                 continue;
             }
             let owner = commands.streams.tenants.owner(&stream).await?.flatten();
-            if owner.as_deref() != Some(self.tenant.as_str()) {
+            let Some(owner) = owner else { return Err(unowned_streams(stream.category())) };
+            if *owner != *self.tenant {
                 continue;
             }
             let last = last_event(&*commands.node.journal, &stream).await?;
@@ -167,6 +170,9 @@ fn check(commands: &Commands, tenant: &str) -> Result<(), Fault> {
     if !commands.streams.tenants.are_separate() {
         let message = "the program has no tenants: call `.separate_tenants()` on the builder";
         return Err(Fault::internal(message));
+    }
+    if Context::current().tenant.is_some_and(|own| *own != *tenant) {
+        return Err(Fault::denied("the call acts for another tenant"));
     }
     check_tenant_name(tenant).map_err(|why| Fault::invalid(why).of_call())
 }

@@ -11,7 +11,7 @@ mod by_time;
 mod changes;
 mod running;
 
-use catga_core::{Fault, FaultCode, Offset, Timestamp};
+use catga_core::{Context, Fault, FaultCode, Offset, Timestamp, owned_name};
 use catga_host::BoxFuture;
 use serde::Serialize;
 
@@ -29,7 +29,7 @@ use crate::scheduler::time::Time;
 
 /// Lists and changes the sends that have not run. Get it from [`Node::sends`](crate::Node::sends).
 ///
-/// It works on any node, and its reads are linearizable.
+/// It works on any node, and its reads are linearizable. In the call of a tenant, it has only that tenant's sends.
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
@@ -120,6 +120,8 @@ impl<'a> Sends<'a> {
     /// `not-found` if it has run or never existed.
     pub async fn get(self, name: &str) -> Result<SendStatus, Fault> {
         let escaped = name.replace('%', "%25").replace('/', "%2F");
+        let escaped = self.stored_name(&escaped).await?;
+        let name = &*self.stored_name(name).await?;
         let (name, send) = match self.read(name).await {
             // Try the escaped name too: a name with the single part `a/b` is stored as `a%2Fb`. Return the stored name
             // in the status, since the methods that change a send accept only that.
@@ -202,8 +204,11 @@ impl<'a> Sends<'a> {
         Box::pin(async move {
             let journal = self.0.scheduler.node.current_journal().await?;
             let downtimes = &Downtimes::read(journal).await?;
+            let tenant = Context::current().tenant;
             let to_item = |name: &str, offset: Offset, record: SendRecord| {
-                if !wanted(&record) {
+                let is_foreign =
+                    tenant.is_some() && record.context.tenant.as_deref() != tenant.as_deref();
+                if is_foreign || !wanted(&record) {
                     return None;
                 }
                 let is_large = record.is_large();
@@ -227,6 +232,17 @@ impl<'a> Sends<'a> {
             }
             Ok(Listing { items, next: listed.next })
         })
+    }
+
+    /// The name under which the send `name` of the current tenant is stored.
+    async fn stored_name(self, name: &str) -> Result<String, Fault> {
+        let Some(tenant) = Context::current().tenant else { return Ok(name.to_owned()) };
+        let journal = self.0.scheduler.node.current_journal().await?;
+        // The name is stored as it is if it comes from a list, from an earlier release, or is that of an unnamed send.
+        let send = StoredSend::read(journal, name).await?;
+        let is_own =
+            send.is_some_and(|send| send.record.context.tenant.as_deref() == Some(&*tenant));
+        Ok(if is_own { name.to_owned() } else { owned_name(name, &tenant) })
     }
 
     /// Reads the send `name` linearizably. Fails with `not-found` if there is no such send.

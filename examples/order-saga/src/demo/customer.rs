@@ -131,7 +131,7 @@ impl<'a> Customer<'a> {
         let number = if case == Case::NumberTaken { 1 } else { order };
         let place = PlaceOrder { order: number, card, item };
         // With the same idempotency key, a repeated request joins the saga of the first.
-        let place = Call::post("/orders", &place).keyed(format!("order-{order:010}"));
+        let place = Call::post("/orders", &place).keyed(format!("o-{order}"));
 
         self.ledger.borrow_mut().running.insert(order);
         expect(&mut self.shop, &place, case.rejection()).await?;
@@ -143,14 +143,13 @@ impl<'a> Customer<'a> {
         let pays = case == Case::PaidInTime;
         let term_seconds = if pays { 3600 } else { 1 };
         let place = PlaceOnAccount { order, item, term_seconds };
-        let place = Call::post("/orders-on-account", &place).keyed(format!("order-{order:010}"));
+        let place = Call::post("/orders-on-account", &place).keyed(format!("o-{order}"));
 
         let payment = async {
             if pays {
                 // `expect` repeats this request until the saga has created the order.
                 expect(&mut self.payments, &Call::get(format!("/orders/{order}")), None).await?;
-                let pay = Call::post("/payments", &PayOrder { order })
-                    .keyed(format!("payment-{order:010}"));
+                let pay = Call::post("/payments", &PayOrder { order }).keyed(format!("p-{order}"));
                 expect(&mut self.payments, &pay, None).await?;
             }
             Ok(())

@@ -73,7 +73,10 @@ impl AdmittedClient {
     pub(crate) fn write_to(&self, call: &mut CallHeaders, access: &Access) {
         match self {
             Self::Caller(caller, _) => caller.write_to(call.context_mut()),
-            Self::Anonymous if access.callers.is_some() => call.set_guest(GUEST),
+            Self::Anonymous if access.callers.is_some() => {
+                call.set_guest(GUEST);
+                call.require_long_key();
+            }
             Self::Anonymous | Self::Operator => {}
         }
     }
@@ -398,8 +401,9 @@ impl Guard {
                     Some(grant) => Err(lacks(grant, &self.grants)),
                     None if self.needs_tenant && caller.tenant.is_none() => {
                         Err(AccessError::Denied(format!(
-                            "{subject} needs a caller with a tenant: use a credential that has one. To admit other \
-                             callers, the service must add `.any_tenant()`, or `merge_open` for an axum route"
+                            "{subject} needs a caller with a tenant: use a credential that has one. The service \
+                             gives tenants with `Tokens::tenant` or `Principal::with_tenant`, and admits other \
+                             callers with `.any_tenant()`"
                         )))
                     }
                     None => Ok(()),

@@ -168,7 +168,7 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Val
         Handler::Plain => return None,
     };
     let is_anonymous =
-        document.access.knows_callers && document.access.admits_guests(&operation.policy);
+        document.access.callers.is_some() && document.access.admits_guests(&operation.policy);
     let length_min = if is_anonymous { ANONYMOUS_KEY_BYTES_MIN } else { 1 };
     let schema = object! { "type": "string", "pattern": format!("^[!-~]{{{length_min},255}}$") };
     Some(in_header("Idempotency-Key", description, schema))

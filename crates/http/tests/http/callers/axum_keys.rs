@@ -86,7 +86,7 @@ async fn the_form_of_another_site_is_a_guest() {
         for (site, who) in [("same-origin", "ann {}"), ("cross-site", "- {}")] {
             let form =
                 [ANN, ("sec-fetch-site", site), ("cookie", "s=1"), ("content-type", "text/plain")];
-            assert_eq!(served.send("POST /who", &form, "a").await.text(), who);
+            assert_eq!(served.send("POST /who", &form, "").await.text(), who);
         }
     }
 }

@@ -161,7 +161,9 @@ async fn without_the_declaration_a_client_fills_no_field_that_names_a_tenant() {
         let error = routes.into_router(node.clone()).expect_err(expected).to_string();
         assert!(error.contains(expected) && error.contains("`.any_tenant()`"), "{error}");
     }
-    for list in [list().tenant_is("tenant"), list().any_tenant()] {
+    let of_any = routes().route("/a", list().any_tenant()).into_router(node.clone());
+    assert!(of_any.expect_err("it needs a grant").to_string().contains("`.needs(…)`"));
+    for list in [list().tenant_is("tenant"), list().any_tenant().needs("support")] {
         assert_eq!(routes().route("/a", list).into_router(node.clone()).err(), None);
     }
     let without_tenants = builder().start().await.expect("it starts");

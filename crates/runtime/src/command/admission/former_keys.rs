@@ -1,8 +1,10 @@
 //! Finds an idempotency key that an earlier release has recorded under another owner.
 //!
 //! Those releases left the tenant out of the program's keys, and gave the program the keys of axum handlers and of some
-//! guests. The retry of such a call must still get its answer, and no other caller may get it.
+//! guests. The retry of such a call must still get its answer, and no other caller may get it. Only what is
+//! recorded before the [`mark`] counts, since the program still records its own keys under those names.
 
+use bytes::Bytes;
 use catga_core::key_owners::OF_CLIENT;
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
 use catga_engine::IdempotencyKey;
@@ -10,7 +12,33 @@ use catga_journal::Journal;
 
 use super::Admission;
 use super::call_context::{idempotency_key, scoped_key};
+use crate::command::commit::Writes;
 use crate::command::sends::ids::saga_stream;
+
+/// The key of the record that precedes all keys with their present owners. It is empty in a journal that began with it.
+const MARK: &str = "catga.journal/key-owners";
+
+/// The writes that record the mark. They conflict if it exists.
+pub(crate) fn mark(is_new_journal: bool) -> Writes {
+    let mut writes = Writes::default();
+    writes.require(StreamName::from_stored(MARK), None);
+    writes.put(
+        StreamName::from_stored(MARK),
+        Bytes::from_static(if is_new_journal { b"" } else { b"upgraded" }),
+    );
+    writes
+}
+
+/// The offset before which earlier releases have written; `None` until the mark is recorded.
+pub(crate) async fn marked_at(journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
+    let mark = journal.record(&StreamName::from_stored(MARK)).await?;
+    Ok(mark.map(|mark| if mark.value.is_empty() { Offset::ZERO } else { mark.offset }))
+}
+
+/// True if an earlier release has recorded the effect at `offset`.
+async fn is_former(journal: &dyn Journal, offset: Offset) -> Result<bool, Fault> {
+    Ok(marked_at(journal).await?.is_none_or(|mark| offset < mark))
+}
 
 impl Admission {
     /// The key under which the call of the command `name` is recorded, or will be.
@@ -25,7 +53,7 @@ impl Admission {
             // A node admits calls only after it has applied its own session, which follows all such effects.
             let former = scoped_key(Some(owner), name, key.to_string());
             if self.is_recorded_for(&former, saga_stream(name, key, Some(owner)), context).await? {
-                check_not_of_program(context)?;
+                check_sender_known(context)?;
                 return Ok(Some(former));
             }
         }
@@ -44,6 +72,9 @@ impl Admission {
         if let Some((offset, _)) =
             journal.recorded(MessageId::default(), Some(key)).await.map_err(in_doubt)?
         {
+            if !is_former(journal, offset).await.map_err(in_doubt)? {
+                return Ok(false);
+            }
             let outcome = self.node.outcome(offset).await?;
             return Ok(
                 context.is_former_sender(outcome.principal.as_deref(), outcome.tenant.as_deref())
@@ -62,13 +93,18 @@ pub(crate) async fn is_former_saga(
 ) -> Result<bool, Fault> {
     let page = journal.stream_page(saga, Offset::ZERO, 1).await?;
     let Some(first) = page.events.first() else { return Ok(false) };
-    Ok(context.is_former_sender(first.meta.principal.as_deref(), first.meta.tenant.as_deref()))
+    let meta = &first.meta;
+    let is_sender = context.is_former_sender(meta.principal.as_deref(), meta.tenant.as_deref());
+    // If its first events are forgotten, the saga may have begun at any time.
+    let began = if meta.version == 1 { meta.position.offset } else { Offset::ZERO };
+    Ok(is_sender && is_former(journal, began).await?)
 }
 
-/// Refuses a client a key that is recorded as the program's. Nothing tells the client's own call from one of the program,
-/// so it may neither run again nor get the answer.
-pub(crate) fn check_not_of_program(context: &Context) -> Result<(), Fault> {
-    if context.key_owner.as_deref() != Some(OF_CLIENT) {
+/// Refuses a former key to the principal of an axum handler. Its record does not say which principal has sent it, so
+/// the call may neither run again nor get the answer.
+pub(crate) fn check_sender_known(context: &Context) -> Result<(), Fault> {
+    let has_principal = context.principal.as_deref().is_some_and(|id| !id.is_empty());
+    if !has_principal || context.key_owner.as_deref() != Some(OF_CLIENT) {
         return Ok(());
     }
     let message = "a command has already run with this key, and its answer is not available; check the \

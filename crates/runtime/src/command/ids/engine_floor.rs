@@ -4,7 +4,8 @@
 //! build that may run beside this one supports that version, whatever a stopped member has last reported.
 //!
 //! The same effect records the journal's *secret*, a random key for ids and hashes that callers must not be able to
-//! compute. So no crash can leave the version active without it.
+//! compute. So no crash can leave the version active without it. It also [marks](former_keys::mark) from where on
+//! keys have their present owners, so a journal that lacks only this mark gets the effect too.
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use catga_engine::{
 use catga_journal::Journal;
 
 use crate::base::context::NodeContext;
+use crate::command::admission::former_keys;
 use crate::command::faults::in_doubt;
 use crate::command::secrets::Secrets;
 
@@ -39,7 +41,9 @@ pub(super) async fn raise(
         // Read before the version, so that the wait below cannot miss the effect.
         let next_offset = journal.applied().get().next();
         let active = journal.engine().active;
-        if active >= OLDEST_WRITTEN_ENGINE_VERSION {
+        if active >= OLDEST_WRITTEN_ENGINE_VERSION
+            && former_keys::marked_at(journal).await?.is_some()
+        {
             return Ok(());
         }
         if let Some(fault) = journal.failure() {
@@ -68,7 +72,7 @@ pub(super) async fn raise(
     }
 }
 
-/// Makes one attempt to commit the effect. It does not count if another leader has recorded the secret meanwhile.
+/// Makes one attempt to commit the effect. It does not count if another leader has recorded it meanwhile.
 async fn commit(
     node: &NodeContext,
     secrets: &Secrets,
@@ -77,7 +81,8 @@ async fn commit(
 ) -> Result<(), Fault> {
     let engine = node.journal.engine();
     let is_new = is_new(&*node.journal).await;
-    let writes = secrets.writes().await?;
+    let mut writes = secrets.writes().await?;
+    writes.append(former_keys::mark(is_new));
     // A new journal of a single node has no build to roll back to, and no member to wait for.
     let to = if is_new && node.peers.is_none() {
         engine.supported
@@ -90,11 +95,12 @@ async fn commit(
     effect.at = Timestamp::from_millis(node.host.wall_ms());
     effect.records = writes.records;
     effect.conditions = writes.conditions;
-    effect.directive = Some(Directive::RaiseEngine { to });
+    let raises = engine.active < OLDEST_WRITTEN_ENGINE_VERSION;
+    effect.directive = raises.then_some(Directive::RaiseEngine { to });
 
     let committed = node.deadlines.by(until, node.journal.commit(effect)).await;
     let committed = committed.map_err(|_| in_doubt("the journal did not answer in time"))??;
-    if !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
+    if raises && !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
         tracing::info!(
             from = engine.active,
             to,
@@ -122,7 +128,7 @@ async fn is_new(journal: &dyn Journal) -> bool {
 #[cold]
 fn not_raised(active: u32, waited: Duration) -> Fault {
     let message = format!(
-        "the journal has engine version {active}, and no leader has raised it to {OLDEST_WRITTEN_ENGINE_VERSION} \
+        "the journal has engine version {active}, and no leader has prepared it for this build \
          within {waited:?}; make sure that a majority of the members runs this build, and has free disk space"
     );
     Fault::new(FaultCode::LogUnavailable, message)

@@ -120,8 +120,8 @@ impl Streams {
             // An erased person stays erased for each tenant that might be its owner.
             Some(None) if !self.has_key(id).await? => Ok(id.to_owned()),
             Some(None) => Err(Fault::denied(format!(
-                "the person `{id}` belongs to no tenant; give it one with `node.tenants()`, or declare \
-                 `.person_ids_are_global()` on the builder"
+                "the person `{id}` belongs to no tenant; give it one with `node.tenants().assign_person(…)`. \
+                 Only if every tenant may use and erase each person, declare `.person_ids_are_global()`"
             ))),
         }
     }

@@ -89,8 +89,11 @@ pub(crate) async fn give_owners(
             !waiting.knows_tenants && running != Some(&waiting.command.name)
         });
         match (tenant, owner, command) {
+            (None, None, None) if plain.is_none() && is_of_a_tenant(node, name).await? => {
+                return Err(unsend_needs_tenant(name));
+            }
             (None, None, _) => {}
-            (None, Some(_), None) => continue,
+            (None, Some(_), None) => return Err(unsend_needs_tenant(name)),
             (None, Some(_), Some(command)) => {
                 return Err(Fault::invalid(format!(
                     "cannot send `{command}`: a tenant has a send `{name}`; add `.tenant(…)`, or choose another name"
@@ -112,6 +115,12 @@ pub(crate) async fn give_owners(
         sends.push(send);
     }
     Ok(conditions)
+}
+
+/// True if any tenant has a send `name`.
+async fn is_of_a_tenant(node: &NodeContext, name: &str) -> Result<bool, Fault> {
+    let prefix = key(&owned_name(name, ""));
+    Ok(!node.journal.records(prefix.as_str(), prefix.as_str(), 1).await?.records.is_empty())
 }
 
 /// Refuses a transaction that sends two different commands under one name, so that the first can never run.
@@ -215,5 +224,12 @@ fn name_taken(name: &str, lost: &str, command: &str) -> Fault {
     Fault::invalid(format!(
         "cannot send `{command}`: it would replace `{lost}` under the name `{name}`; give each its own name, or call \
          `tx.unsend` first"
+    ))
+}
+
+fn unsend_needs_tenant(name: &str) -> Fault {
+    Fault::denied(format!(
+        "cannot unsend `{name}`: it belongs to a tenant, and the call has none; write `tx.for_tenant(…)` or \
+         `tx.for_tenant_of(…)` first"
     ))
 }

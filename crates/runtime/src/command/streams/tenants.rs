@@ -223,7 +223,8 @@ impl StreamTenants {
 pub(crate) fn unowned_streams(category: &str) -> Fault {
     let message = format!(
         "streams of `{category}` belong to no tenant, so this list might lack them; give them one with \
-         `node.tenants()`, or declare the aggregate with `.shared_by_tenants::<…>()`"
+         `node.tenants().assign_all(…)` or `assign(…)`. Only if every tenant may read and change them, declare \
+         `.shared_by_tenants::<…>()`"
     );
     Fault::new(FaultCode::WrongState, message)
 }

@@ -2,7 +2,7 @@
 //!
 //! The tenant of a job or a saga is read from its recorded context, since its name need not have it.
 
-use catga_core::{Fault, split_owner};
+use catga_core::{Fault, FaultCode, split_owner};
 use futures_util::future::join_all;
 
 use super::scan::StreamScan;
@@ -96,7 +96,7 @@ async fn commit_cancels(commands: &Commands, writes: Writes) -> Result<(), Fault
     if writes.records.is_empty() { Ok(()) } else { commands.request_side_effect(writes).await }
 }
 
-/// Returns the number of erased people. If the tenant shares a person, it erases the others and then fails.
+/// Returns the number of erased people. If a person is shared or has no owner, it erases the others and fails.
 pub(super) async fn erase_people(
     commands: &Commands,
     tenant: &str,
@@ -106,13 +106,16 @@ pub(super) async fn erase_people(
     let mut own = Vec::new();
     // The tenant may share any person who is stored without a tenant.
     let mut plain = Vec::new();
+    let mut unowned = None;
     while let Some(stream) = scan.next().await? {
         let Some(id) = separated_person(commands, &stream) else { continue };
         if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Known { .. }) {
             continue;
         }
-        if commands.streams.tenant_of_person(id).await?.as_deref() == Some(tenant) {
-            own.push(id.to_owned());
+        match commands.streams.tenant_of_person(id).await? {
+            Some(owner) if *owner == *tenant => own.push(id.to_owned()),
+            Some(_) => {}
+            None => unowned = Some(id.to_owned()),
         }
         if split_owner(id).1.is_none() {
             plain.push(id.to_owned());
@@ -126,6 +129,13 @@ pub(super) async fn erase_people(
         for erased in join_all(batch.iter().map(|id| erase_stored(commands, id, reason))).await {
             erased?;
         }
+    }
+    if let Some(id) = unowned {
+        let message = format!(
+            "the person `{id}` belongs to no tenant, and may be this one's; give it one with \
+             `node.tenants().assign_person(…)`, or erase it"
+        );
+        return Err(Fault::new(FaultCode::WrongState, message).of_call());
     }
     match shared.iter().find(|(_, tenants)| tenants.contains(tenant)) {
         Some((id, _)) => Err(shared_person(id)),

@@ -354,6 +354,20 @@ impl SagaHandle<'_> {
                 saga = Instance::load_into(journal, &former_id, with_ended_run, details).await?;
             }
 
+            // The principal of `Sagas::get` may spell the owner in another tenant.
+            if self.caller.is_none()
+                && let Some(tenant) = Context::current().tenant
+            {
+                saga.take_if(|saga| {
+                    saga.history
+                        .began
+                        .context
+                        .tenant
+                        .as_deref()
+                        .is_some_and(|owner| *owner != *tenant)
+                });
+            }
+
             saga.ok_or_else(|| {
                 let message = format!("there is no saga {}; try `history find`", self.id);
                 Fault::new(FaultCode::NotFound, message).of_call()

@@ -4,7 +4,7 @@
 //! ended sagas reads [the history](super::history_scan) instead. Each search has a budget of time. When that is spent,
 //! the search returns what it has found, and says where the next page begins.
 
-use catga_core::{Fault, Timestamp};
+use catga_core::{Context, Fault, Timestamp};
 use serde::Serialize;
 
 use super::awaited::awaited;
@@ -115,6 +115,11 @@ impl Sagas<'_> {
         limit: usize,
         is_spent: IsSpent<'_>,
     ) -> Result<(Vec<(SagaId, SagaRecord)>, FoundSagas), Fault> {
+        if Context::current().tenant.is_some() {
+            return Err(Fault::denied(
+                "a list of sagas has all tenants, so the call of a tenant cannot read it",
+            ));
+        }
         let texts = &self.0.scheduler.node.error_texts;
         let mut sagas = Vec::new();
         let mut visit = |job: &str, record: &SagaRecord| {

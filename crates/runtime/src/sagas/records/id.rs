@@ -16,7 +16,7 @@ use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use crate::command::Commands;
-use crate::command::admission::former_keys::{check_not_of_program, is_former_saga};
+use crate::command::admission::former_keys::{check_sender_known, is_former_saga};
 use crate::command::commit::Writes;
 use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
 use crate::command::stored::derived_key;
@@ -57,7 +57,7 @@ impl SagaId {
                 former = Self::of_empty_principal(command, key).stored(journal).await?;
             }
             if is_former_saga(journal, former.stream(), context).await? {
-                check_not_of_program(context)?;
+                check_sender_known(context)?;
                 return Ok(former);
             }
         }

@@ -40,6 +40,7 @@ impl<'a> Sends<'a> {
         change: Change,
     ) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
+            let name = &*self.stored_name(name).await?;
             // The operator means the send that the first read finds. Remember the offset at which it was created, and
             // fail if a later read finds another send under the same name.
             let mut first_sent_at = None;

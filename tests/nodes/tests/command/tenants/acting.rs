@@ -97,11 +97,11 @@ fn the_key_stays_with_the_guest() {
     run(1, async |host| {
         let node = start(&host, with_reception()).await;
         let north = Ok(Some("north".to_owned()));
-        assert_eq!(node.send(sign_up("north", 1)).principal("guest").key("k").await, north);
-        assert_eq!(node.send(sign_up("north", 1)).principal("guest").key("k").await, north);
+        assert_eq!(node.send(sign_up("north", 1)).key("k").await, north);
+        assert_eq!(node.send(sign_up("north", 1)).key("k").await, north);
 
         let node = start(&host, with_reception()).await;
-        assert_eq!(node.send(sign_up("north", 1)).principal("guest").key("k").await, north);
+        assert_eq!(node.send(sign_up("north", 1)).key("k").await, north);
         assert_eq!(node.send(sign_up("north", 2)).key("k").tenant("north").await, north);
         assert_eq!(invoices_of(&node, "north").await, Ok(vec![1, 2]));
     });

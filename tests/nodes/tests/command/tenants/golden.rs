@@ -98,7 +98,7 @@ async fn check_jobs(node: &Node) {
     assert_eq!(state().await, Ok(None));
 
     let before = payments(node, 1).await;
-    node.send(Unsend("kept".into())).await.expect("it removes nothing");
+    assert_denied(node.send(Unsend("kept".into())).await);
     node.send(Unsend("kept".into())).tenant("south").await.expect("it removes nothing");
     node.send(Remind("kept".into(), 2)).tenant("south").await.expect("sent");
     node.send(Remind("replaced".into(), 1)).tenant("north").await.expect("replaced");
@@ -150,6 +150,21 @@ fn stored(name: &str) -> PathBuf {
 #[test]
 fn former_names_count_only_for_the_tenant_that_recorded_them() {
     check_names(&stored("tenants-before-owners"));
+}
+
+#[test]
+fn a_guest_gets_the_former_answer_of_a_guest_and_a_principal_does_not() {
+    run(2, async |host| {
+        let node = open(&host, &stored("tenants-before-owners")).await;
+        let draw = async |principal: Option<&str>| {
+            let mut client = Context::default();
+            client.principal = principal.map(Into::into);
+            client.key_owner = Some(catga_core::key_owners::OF_CLIENT.into());
+            node.send(Draw {}).context(client).key("plain").await
+        };
+        assert_eq!(draw(None).await, node.send(Draw {}).key("plain").await);
+        assert_eq!(fault(draw(Some("ann")).await).code(), FaultCode::WrongState);
+    });
 }
 
 #[test]

@@ -64,7 +64,7 @@ fn a_job_is_removed_and_seen_only_by_its_tenant() {
     run(1, async |host| {
         let node = start(&host, billing()).await;
         remind_both(&node).await;
-        node.send(Unsend("due".into())).await.expect("it removes nothing");
+        assert_denied(node.send(Unsend("due".into())).await);
         node.send(Unsend("due".into())).tenant("south").await.expect("removed");
         let state = || node.sends().state::<Pay>("due");
         assert_eq!(within("north", state()).await, Ok(Some(SendState::Pending { attempts: 0 })));
@@ -191,5 +191,54 @@ fn a_tenant_names_a_job_from_before_the_tenants_only_after_its_assignment() {
         assert_eq!(node.tenants().assign_all("north").await, Ok(2));
         node.host().sleep(REMINDER + MINUTE).await;
         assert_eq!(payments(&node, 1).await, 1);
+    });
+}
+
+#[test]
+fn the_handles_of_operators_show_a_tenant_only_its_own() {
+    run(1, async |host| {
+        let node = start(&host, billing()).await;
+        remind_both(&node).await;
+        node.send(Review(3600))
+            .tenant("north")
+            .key("k")
+            .deadline(SECOND)
+            .await
+            .expect_err("it runs");
+        let of_north = || node.sagas().get("invoice.review", "k", Some("the program (north)"));
+        assert!(of_north().status().await.is_ok());
+
+        within("south", async {
+            let sends = node.sends();
+            assert_eq!(sends.list("", 10).await.expect("listed").items.len(), 1);
+            assert_eq!(sends.get("due").await.expect("found").tenant.as_deref(), Some("south"));
+            assert_eq!(code(sends.get("due%@north").await), Some(FaultCode::NotFound));
+            assert_eq!(code(sends.discard("due%@north").await), Some(FaultCode::NotFound));
+            assert_eq!(sends.discard("due").await, Ok(()));
+            assert_eq!(code(node.sagas().list(None, "", 10).await), Some(FaultCode::Denied));
+            assert_eq!(code(of_north().status().await), Some(FaultCode::NotFound));
+            assert_eq!(
+                code(node.tenants().clear("north", "by mistake").await),
+                Some(FaultCode::Denied)
+            );
+        })
+        .await;
+        assert_eq!(payments_after_reminders(&node).await, [1, 0]);
+    });
+}
+
+#[test]
+fn a_tenant_is_not_deleted_while_data_may_be_its_own() {
+    run(1, async |host| {
+        let node = start(&host, without_tenants()).await;
+        node.send(Issue(1)).await.expect("issued");
+        node.send(Greet(7)).await.expect("greeted");
+
+        let node = start(&host, billing()).await;
+        assert_eq!(code(node.tenants().streams("north").next().await), Some(FaultCode::WrongState));
+        assert_eq!(
+            code(node.tenants().clear("north", "it has left").await),
+            Some(FaultCode::WrongState)
+        );
     });
 }

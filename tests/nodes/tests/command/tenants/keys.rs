@@ -171,8 +171,7 @@ fn a_guest_never_gets_an_answer_of_the_program() {
         assert_eq!(draw(OF_CLIENT, "new").await, Ok(of_guest));
 
         let of_program = node.send(Draw {}).key("old").await.expect("drawn");
-        assert_eq!(fault(draw(OF_CLIENT, "old").await).code(), FaultCode::WrongState);
-        assert_ne!(draw(GUEST, "old").await.expect("drawn"), of_program);
+        assert_ne!(draw(OF_CLIENT, "old").await.expect("drawn"), of_program);
     });
 }
 
