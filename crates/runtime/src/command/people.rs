@@ -135,10 +135,18 @@ pub(crate) async fn erase(
         return Err(unknown_person(&person_record(id).key()));
     }
 
-    match commands.people.shards.get() {
-        Some(shards) => shards.ask_all(id, scope, Some(reason)).await.map(drop),
-        None => erase_here(commands, id, scope, reason).await,
+    let Some(shards) = commands.people.shards.get() else {
+        return erase_here(commands, id, scope, reason).await;
+    };
+    // No shard erases if one would refuse. A shard that is down does not hold up the others.
+    let no_erasure = None;
+    if scope.tenant().is_some()
+        && let Err(fault) = shards.ask_all(id, scope, no_erasure).await
+        && fault.code() == FaultCode::WrongState
+    {
+        return Err(fault);
     }
+    shards.ask_all(id, scope, Some(reason)).await.map(drop)
 }
 
 /// True if this journal or any shard has a record of the person `id` within `scope`. An erased person still has a
@@ -172,7 +180,11 @@ pub(crate) async fn erase_here(
 
 /// Refuses the erasure by a tenant that shares the person. It would destroy the data of the other tenants, or else
 /// leave the tenant's own readable.
-async fn check_unshared(commands: &Commands, id: &str, scope: &TenantScope) -> Result<(), Fault> {
+pub(crate) async fn check_unshared(
+    commands: &Commands,
+    id: &str,
+    scope: &TenantScope,
+) -> Result<(), Fault> {
     if let Some(tenant) = scope.tenant()
         && commands.streams.tenants_sharing(id).await?.contains(tenant)
     {

@@ -18,6 +18,7 @@ use crate::base::context::last_event;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
 use crate::command::commit::Writes;
+use crate::command::people::check_unshared;
 use crate::command::people::keys::{RecordedPerson, person_erased};
 use crate::command::sends::Cause;
 use crate::command::streams::boundaries::add_boundary;
@@ -104,6 +105,7 @@ impl Translation<'_> {
             let tenant = tenant.map(String::from).or_else(|| effect.context.tenant.clone());
             if tenant.is_some() && self.commands.node.has_tenants() {
                 let scope = TenantScope::Of(tenant.as_deref().map(Into::into));
+                check_unshared(self.commands, plain_id, &scope).await?;
                 person = self.commands.streams.person_to_erase(plain_id, &scope).await?;
             }
 

@@ -16,7 +16,7 @@ use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::calls::{Calls, Repeat, decryption, request};
 use crate::command::people::keys::RecordedPerson;
-use crate::command::people::{AllShards, Asked, erase_here};
+use crate::command::people::{AllShards, Asked, check_unshared, erase_here};
 
 /// The name of the query, which only other shards may send.
 ///
@@ -138,6 +138,7 @@ pub(crate) async fn answer(calls: &Calls, body: Bytes) -> Result<Bytes, Fault> {
         return Ok(decryption::encode_reply(Some(Vec::new())));
     }
     if !wanted.is_stored {
+        check_unshared(&calls.commands, &id, &scope).await?;
         id = calls.commands.streams.person_to_erase(&id, &scope).await?;
     }
 

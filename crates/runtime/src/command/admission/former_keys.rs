@@ -94,10 +94,17 @@ pub(crate) async fn is_former_saga(
     let page = journal.stream_page(saga, Offset::ZERO, 1).await?;
     let Some(first) = page.events.first() else { return Ok(false) };
     let meta = &first.meta;
-    let is_sender = context.is_former_sender(meta.principal.as_deref(), meta.tenant.as_deref());
-    // If its first events are forgotten, the saga may have begun at any time.
-    let began = if meta.version == 1 { meta.position.offset } else { Offset::ZERO };
-    Ok(is_sender && is_former(journal, began).await?)
+    if !context.is_former_sender(meta.principal.as_deref(), meta.tenant.as_deref()) {
+        return Ok(false);
+    }
+    if is_former(journal, meta.position.offset).await? {
+        return Ok(true);
+    }
+    // If its first events are forgotten, nothing tells whether it began before the mark.
+    if meta.version > 1 && is_former(journal, Offset::ZERO).await? {
+        return Err(answer_unavailable());
+    }
+    Ok(false)
 }
 
 /// Refuses a former key to the principal of an axum handler. Its record does not say which principal has sent it, so
@@ -107,7 +114,11 @@ pub(crate) fn check_sender_known(context: &Context) -> Result<(), Fault> {
     if !has_principal || context.key_owner.as_deref() != Some(OF_CLIENT) {
         return Ok(());
     }
+    Err(answer_unavailable())
+}
+
+fn answer_unavailable() -> Fault {
     let message = "a command has already run with this key, and its answer is not available; check the \
                    state before you use a new key";
-    Err(Fault::new(FaultCode::WrongState, message).of_call())
+    Fault::new(FaultCode::WrongState, message).of_call()
 }

@@ -50,6 +50,11 @@ pub(crate) trait Author {
     /// The error for a rule that fails while it reads the journal.
     fn not_admitted(fault: Fault) -> Self::Error;
 
+    /// The id of the job whose handler has run, if any.
+    fn job(&self) -> Option<&str> {
+        None
+    }
+
     /// Checks `tx` before the rules that read its sends and guards.
     fn admit_tx(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 

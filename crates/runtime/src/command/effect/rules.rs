@@ -34,7 +34,7 @@ pub(super) async fn find_replaced(
     // A copy, since the lock of the transaction cannot be held across an await.
     let mut sends = tx.staged_sends();
     if node.has_tenants() {
-        let conditions = give_owners(node, tx.context(), &mut sends, run.command).await?;
+        let conditions = give_owners(node, tx.context(), &mut sends, author.job()).await?;
         tx.with_staged(|staged| {
             staged.sends.clone_from(&sends);
             staged.conditions.extend(conditions);

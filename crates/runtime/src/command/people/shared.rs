@@ -38,10 +38,11 @@ impl Streams {
             yield_now().await;
             let page = journal.page(after, &Filter::All, PAGE).await?;
             for event in &page.events {
-                let Some(tenant) = &event.meta.tenant else { continue };
-                for id in people_in(&event.payload) {
+                let ids: Vec<String> = people_in(&event.payload).collect();
+                for id in ids {
                     if let Some(tenants) = people.get_mut(&id) {
-                        tenants.insert(Arc::clone(tenant));
+                        let event = self.tenants.with_owner(event).await?;
+                        tenants.extend(event.meta.tenant.clone());
                     }
                 }
             }

@@ -61,8 +61,8 @@ pub(super) struct WaitingSend {
 /// are right.
 ///
 /// A send that an earlier release has stored without its tenant keeps that name, and only its tenant reaches it. If it
-/// has no tenant at all, a tenant may mean it or not. So that name is refused, except to the send's own command, which
-/// is `running`.
+/// has no tenant at all, a tenant may mean it or not. So that name is refused, except to the send itself, whose
+/// id is then `running`.
 pub(crate) async fn give_owners(
     node: &NodeContext,
     context: &Context,
@@ -85,9 +85,9 @@ pub(crate) async fn give_owners(
 
         let plain = read::<WaitingSend>(&*node.journal, &key(name)).await?;
         let owner = plain.as_ref().and_then(|(_, waiting)| waiting.context.tenant.as_deref());
-        let is_in_doubt = plain.as_ref().is_some_and(|(_, waiting)| {
-            !waiting.knows_tenants && running != Some(&waiting.command.name)
-        });
+        let is_in_doubt = plain
+            .as_ref()
+            .is_some_and(|(_, waiting)| !waiting.knows_tenants && running != Some(&waiting.id));
         match (tenant, owner, command) {
             (None, None, None) if plain.is_none() && is_of_a_tenant(node, name).await? => {
                 return Err(unsend_needs_tenant(name));

@@ -150,25 +150,41 @@ fn a_bare_number_is_a_person_only_by_request() {
     });
 }
 
+#[derive(Event, Serialize, Deserialize)]
+#[event(name = "letter.addressed", stream = Letter, key = tenant)]
+struct Addressed {
+    tenant: String,
+    name: Personal<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Letter(Personal<String>);
+
+#[aggregate(name = "letter")]
+impl Letter {
+    fn addressed(event: &Addressed) -> Self {
+        Self(event.name.clone())
+    }
+}
+
+#[test]
+fn a_person_is_shared_also_by_a_stream_that_was_assigned_later() {
+    run(1, async |host| {
+        let node = start(&host, without_tenants()).await;
+        let name = node.send(Greet(7)).await.expect("greeted");
+        let event = Addressed { tenant: "south".into(), name: name.clone() };
+        node.publish(event).await.expect("published");
+
+        let node = start(&host, billing()).await;
+        node.tenants().assign_person(&("customer", 7), "north").await.expect("assigned");
+        node.tenants().assign::<Letter>(&"south", "south").await.expect("assigned");
+        assert_eq!(code(erase(&node, "north", 7).await), Some(FaultCode::WrongState));
+        assert!(!is_erased(&node, &name).await);
+    });
+}
+
 #[test]
 fn only_an_operator_erases_a_person_whom_tenants_have_shared() {
-    #[derive(Event, Serialize, Deserialize)]
-    #[event(name = "letter.addressed", stream = Letter, key = tenant)]
-    struct Addressed {
-        tenant: String,
-        name: Personal<String>,
-    }
-
-    #[derive(Clone, Serialize, Deserialize)]
-    struct Letter(Personal<String>);
-
-    #[aggregate(name = "letter")]
-    impl Letter {
-        fn addressed(event: &Addressed) -> Self {
-            Self(event.name.clone())
-        }
-    }
-
     run(1, async |host| {
         // With global ids, people are stored as in the releases that knew no people of tenants.
         let node = start(&host, billing().person_ids_are_global()).await;

@@ -62,6 +62,10 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Unproposed::NotAdmitted(fault)
     }
 
+    fn job(&self) -> Option<&str> {
+        self.attempt.run.call.joined.map(|job| job.origin)
+    }
+
     /// Waits at the `ReleaseGate`, which holds back events that a node of an older release cannot read.
     async fn admit_tx(&self, tx: &Tx) -> Result<(), Unproposed> {
         let run = &*self.attempt.run;
