@@ -1,5 +1,5 @@
 # From the root of the repository: docker build -f deploy/Dockerfile -t orders .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # For the notices of Swagger UI.
 RUN apt-get update && apt-get install -y --no-install-recommends npm
 WORKDIR /src

@@ -122,7 +122,7 @@ jobs:
       - uses: ./.github/actions/toolchain
       - uses: actions/setup-node@v4
         with:
-          node-version: 20.20.2
+          node-version: 26.15.1
       - run: cargo xtask dashboard && git diff --exit-code
 
   dependencies:

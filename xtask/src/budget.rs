@@ -154,7 +154,7 @@ fn print(counts: &Counts) {
     }
 }
 
-/// Such as `1.95.0 x86_64-unknown-linux-gnu`.
+/// Such as `1.100.1 x86_64-unknown-linux-gnu`.
 fn compiler() -> Result<String> {
     let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let output = Command::new(rustc).arg("-vV").output().context("cannot start rustc")?;

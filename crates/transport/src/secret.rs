@@ -1,4 +1,4 @@
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
 use sha2::Sha256;
 
@@ -60,8 +60,7 @@ impl Secret {
     /// All labels have the same length, so that no other label and transcript give the same bytes.
     fn mac(&self, label: &[u8; 17], transcript: &[u8]) -> Hmac<Sha256> {
         let key = self.0.expose_secret().as_bytes();
-        let mut mac =
-            <Hmac<Sha256> as Mac>::new_from_slice(key).expect("an HMAC key may have any length");
+        let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("an HMAC key may have any length");
         mac.update(label);
         mac.update(transcript);
         mac

@@ -123,7 +123,7 @@ pub fn normal(text: &str) -> String {
 }
 
 fn digest(token: &str) -> String {
-    format!("{:x}", Sha256::digest(token))
+    hex::encode(Sha256::digest(token))
 }
 
 pub async fn hash_password(password: Password) -> Result<Private<String>, Fault> {

@@ -8,9 +8,9 @@ use crate::install::{find_or_install, install};
 use crate::program::Program;
 use crate::user::is_root;
 
-/// Node.js, in a version that Vite supports. That of Debian 12 is too old.
+/// Node.js, in the version that the dashboard requires. That of Debian 12 is too old.
 pub const NODE: Program = Program {
-    name: "Node.js 20.19 or later",
+    name: "Node.js 26 or later",
     programs: &["node"],
     variable: "NODE_BIN",
     directories: &["/opt/homebrew/bin"],
@@ -19,8 +19,8 @@ pub const NODE: Program = Program {
 };
 
 /// The argument with which an older Node.js fails.
-pub(crate) const NODE_CHECK: &str = "--eval=const [major, minor] = process.versions.node.split('.'); \
-                                     process.exit(major * 100 + Number(minor) >= 2019 ? 0 : 1)";
+pub(crate) const NODE_CHECK: &str =
+    "--eval=process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)";
 
 /// Chromium without its user interface, which each test would draw anew. Ubuntu has no such package.
 const HEADLESS_SHELL: &str = "chromium-headless-shell";

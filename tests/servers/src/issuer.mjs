@@ -1,12 +1,9 @@
 // An issuer on the port in the first argument. Each resource `urn:NAME` gets tokens for the audience NAME.
-import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync } from 'node:crypto';
 import Provider from 'oidc-provider';
 
 const port = Number(process.argv[2]);
-// The key passes through PEM. Node 20 deadlocks if it collects garbage while it exports a generated key as a JWK.
-const privateKeyEncoding = { type: 'pkcs8', format: 'pem' };
-const pair = generateKeyPairSync('rsa', { modulusLength: 2048, privateKeyEncoding });
-const privateKey = createPrivateKey(pair.privateKey);
+const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 const client = (name) => ({
   client_id: name,
   client_secret: 'secret',

@@ -19,8 +19,8 @@ use anyhow::{Context, Result};
 
 use super::build::Dependencies;
 
-/// The directories in which cargo has an entry `NAME-HASH` for each thing that it builds.
-const PARTS: [&str; 3] = [".fingerprint", "build", "deps"];
+/// The directory in which cargo has a *unit*, `NAME/HASH`, for each thing that it builds.
+const UNITS: &str = "build";
 
 /// The cache of one user.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Cache {
         self.with_lock(|saved| {
             if saved.exists() {
                 println!("copying the built dependencies from {}", saved.display());
-                replace(build_directory, saved, &hashes_in(saved))?;
+                replace(build_directory, saved, &units_in(saved))?;
             }
             Ok(())
         });
@@ -55,13 +55,13 @@ impl Cache {
 
     /// Replaces the content of the cache by what a build has `used`, unless it has all of that.
     pub(super) fn save(&self, build_directory: &Path, used: &Dependencies) {
-        let hashes = used.paths.iter().map(|path| hash_of_path(build_directory, path));
+        let units = used.paths.iter().map(|path| unit_of(build_directory, path));
         // With `CARGO_BUILD_TARGET`, the libraries are in another directory. Such a build must not empty the cache.
-        let Some(hashes) = hashes.collect::<Option<BTreeSet<_>>>() else { return };
+        let Some(units) = units.collect::<Option<BTreeSet<_>>>() else { return };
         self.with_lock(|saved| {
-            if used.has_compiled || !hashes.is_subset(&hashes_in(saved)) {
+            if used.has_compiled || !units.is_subset(&units_in(saved)) {
                 println!("copying the built dependencies to {}", saved.display());
-                replace(saved, build_directory, &hashes)?;
+                replace(saved, build_directory, &units)?;
             }
             Ok(())
         });
@@ -82,32 +82,27 @@ impl Cache {
     }
 }
 
-/// Finds the hash in a path such as `target/suite/build/ring-0123456789abcdef/out`.
-fn hash_of_path(build_directory: &Path, path: &Path) -> Option<String> {
-    let entry = path.strip_prefix(build_directory).ok()?.iter().nth(1)?;
-    hash_of_entry(Path::new(entry))
+/// Finds `ring/0123456789abcdef` in a path such as `target/suite/build/ring/0123456789abcdef/out`.
+fn unit_of(build_directory: &Path, path: &Path) -> Option<PathBuf> {
+    let inside = path.strip_prefix(build_directory.join(UNITS)).ok()?;
+    Some(inside.iter().take(2).collect())
 }
 
-/// Finds the hash in a name such as `libserde-0123456789abcdef.rlib`.
-fn hash_of_entry(entry: &Path) -> Option<String> {
-    let (_, hash) = entry.file_stem()?.to_str()?.rsplit_once('-')?;
-    Some(hash.to_owned())
+fn units_in(directory: &Path) -> BTreeSet<PathBuf> {
+    let packages = fs::read_dir(directory.join(UNITS)).into_iter().flatten().flatten();
+    let units = packages.flat_map(|package| fs::read_dir(package.path())).flatten().flatten();
+    units.filter_map(|unit| unit_of(directory, &unit.path())).collect()
 }
 
-fn hashes_in(directory: &Path) -> BTreeSet<String> {
-    let parts = PARTS.iter().filter_map(|part| fs::read_dir(directory.join(part)).ok());
-    parts.flatten().flatten().filter_map(|entry| hash_of_entry(&entry.path())).collect()
-}
-
-/// Makes `target` a copy of the entries of `source` with these `hashes`. An interrupted copy leaves no `target`.
-fn replace(target: &Path, source: &Path, hashes: &BTreeSet<String>) -> Result<()> {
+/// Makes `target` a copy of these `units` of `source`. An interrupted copy leaves no `target`.
+fn replace(target: &Path, source: &Path, units: &BTreeSet<PathBuf>) -> Result<()> {
     let partial = target.with_extension("partial");
     for old in [target, &partial] {
         if old.exists() {
             fs::remove_dir_all(old)?;
         }
     }
-    let copied = copy_entries(source, &partial, hashes);
+    let copied = copy_units(source, &partial, units);
     if copied.is_err() {
         // The build needs the space. If this fails too, the next copy removes the rest.
         let _ = fs::remove_dir_all(&partial);
@@ -116,16 +111,12 @@ fn replace(target: &Path, source: &Path, hashes: &BTreeSet<String>) -> Result<()
     Ok(fs::rename(partial, target)?)
 }
 
-fn copy_entries(source: &Path, target: &Path, hashes: &BTreeSet<String>) -> Result<()> {
-    for part in PARTS {
-        fs::create_dir_all(target.join(part))?;
-        for entry in fs::read_dir(source.join(part))? {
-            let entry = entry?;
-            if hash_of_entry(&entry.path()).is_some_and(|hash| hashes.contains(&hash)) {
-                copy(&entry.path(), &target.join(part).join(entry.file_name()))
-                    .with_context(|| format!("cannot copy {}", entry.path().display()))?;
-            }
-        }
+fn copy_units(source: &Path, target: &Path, units: &BTreeSet<PathBuf>) -> Result<()> {
+    fs::create_dir_all(target)?;
+    for unit in units {
+        let path = source.join(UNITS).join(unit);
+        copy(&path, &target.join(UNITS).join(unit))
+            .with_context(|| format!("cannot copy {}", path.display()))?;
     }
     Ok(())
 }
@@ -134,7 +125,7 @@ fn copy_entries(source: &Path, target: &Path, hashes: &BTreeSet<String>) -> Resu
 fn copy(source: &Path, target: &Path) -> Result<()> {
     let metadata = fs::metadata(source)?;
     if metadata.is_dir() {
-        fs::create_dir(target)?;
+        fs::create_dir_all(target)?;
         for entry in fs::read_dir(source)? {
             let entry = entry?;
             copy(&entry.path(), &target.join(entry.file_name()))?;
@@ -162,12 +153,8 @@ mod tests {
         let built = second.build_unit_tests(&cache)?;
         assert!(!built.dependencies.has_compiled);
         assert_eq!(sample::test_names(&built)?, ["of_the_second"]);
-        for part in PARTS {
-            for entry in fs::read_dir(root.path().join("cache/dependencies").join(part))? {
-                let name = entry?.file_name();
-                assert!(name.to_string_lossy().contains("anyhow"), "{name:?}");
-            }
-        }
+        let saved = units_in(&root.path().join("cache/dependencies"));
+        assert!(saved.iter().all(|unit| unit.starts_with("anyhow")), "{saved:?}");
         Ok(())
     }
 
@@ -175,11 +162,8 @@ mod tests {
     fn the_cache_keeps_only_the_last_build() -> Result<()> {
         let root = tempfile::tempdir()?;
         let saved = root.path().join("cache/dependencies");
-        for part in PARTS {
-            fs::create_dir_all(saved.join(part))?;
-        }
-        let former = saved.join("deps/libformer-0123456789abcdef.rlib");
-        fs::write(&former, "")?;
+        let former = saved.join("build/former/0123456789abcdef");
+        fs::create_dir_all(&former)?;
         let clone = Sample::write(&root.path().join("clone"), "")?;
         clone.build_unit_tests(&Cache::at(&root.path().join("cache")))?;
         assert!(saved.exists() && !former.exists());

@@ -28,7 +28,7 @@ pub(super) struct EffectWaiters {
 struct WaiterTable {
     by_ticket: FixedMap<u64, EffectWaiter>,
     /// The tickets for the hash of an id or a key, in order of arrival.
-    by_hash: FixedMap<u64, SmallVec<[u64; 2]>>,
+    by_hash: FixedMap<u64, SmallVec<u64, 2>>,
     last: u64,
 }
 
@@ -96,7 +96,7 @@ impl EffectWaiters {
         };
         for hash in hashes(effect.id, effect.key.as_ref()) {
             let Some(tickets) = table.by_hash.get(&hash) else { continue };
-            for ticket in SmallVec::<[u64; 2]>::from_slice(tickets) {
+            for ticket in tickets.clone() {
                 if table.by_ticket.get(&ticket).is_some_and(is_due) {
                     due.extend(table.remove(ticket));
                 }

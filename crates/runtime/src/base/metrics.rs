@@ -10,7 +10,7 @@ use catga_core::Context;
 use catga_journal::Journal;
 use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::{prometheus_text, text};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -119,12 +119,29 @@ impl Metrics {
         metric
     }
 
-    /// Writes all metrics as OpenMetrics text.
-    pub(crate) fn text(&self, journal: &dyn Journal) -> String {
-        let mut text = self.telemetry.begin_page(journal);
-        encode(&mut text, &self.registry.lock()).expect("a String takes any text");
-        text
+    /// Writes all metrics.
+    pub(crate) fn text(&self, journal: &dyn Journal, format: PageFormat) -> String {
+        let unprefixed = self.telemetry.begin_page(journal);
+        let mut page = String::new();
+        for registry in [unprefixed, &self.registry] {
+            let written = match format {
+                PageFormat::OpenMetrics => text::encode_registry(&mut page, &registry.lock()),
+                PageFormat::Prometheus => prometheus_text::encode(&mut page, &registry.lock()),
+            };
+            written.expect("a String takes any text");
+        }
+        if format == PageFormat::OpenMetrics {
+            text::encode_eof(&mut page).expect("a String takes any text");
+        }
+        page
     }
+}
+
+/// The text format of a page of metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PageFormat {
+    OpenMetrics,
+    Prometheus,
 }
 
 catga_host::debug_fields!(Metrics { .. });

@@ -105,7 +105,7 @@ pub(crate) fn key_of(parts: &[&[u8]]) -> String {
         hash.update((part.len() as u64).to_le_bytes());
         hash.update(part);
     }
-    format!("{:x}", hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 /// The headers of a request, as the callee reads them.

@@ -29,6 +29,7 @@ use prometheus_client::registry::Registry;
 
 use self::unstarted::UnstartedWork;
 use crate::base::context::NodeContext;
+use crate::base::metrics::PageFormat;
 use crate::base::part::Part;
 use crate::node::{Monitoring, NodeInner};
 use crate::{Finding, FindingCode, ModuleStatus, Node, ProjectionStatus};
@@ -124,7 +125,12 @@ impl Node {
 
     /// Writes the node's metrics as OpenMetrics text.
     pub fn metrics_text(&self) -> String {
-        self.0.monitoring.gauges.text(self)
+        self.0.monitoring.gauges.text(self, PageFormat::OpenMetrics)
+    }
+
+    /// Writes the node's metrics in the text format 0.0.4 of Prometheus.
+    pub fn prometheus_text(&self) -> String {
+        self.0.monitoring.gauges.text(self, PageFormat::Prometheus)
     }
 
     /// Registers custom metrics in the node's registry.

@@ -13,7 +13,9 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use crate::applications::ApplicationMetrics;
-use crate::base::metrics::{Family, FixedFamily, Metrics, gauge_value, raise_counter, set_gauge};
+use crate::base::metrics::{
+    Family, FixedFamily, Metrics, PageFormat, gauge_value, raise_counter, set_gauge,
+};
 use crate::base::supervisor::WorkMetrics;
 use crate::node::health::disk_space::free_disk_bytes;
 use crate::node::health::memory::ProcessMemory;
@@ -150,8 +152,8 @@ impl Gauges {
         levels
     }
 
-    /// Reads the current values from `node`, and returns all metrics of the node as OpenMetrics text.
-    pub(super) fn text(&self, node: &Node) -> String {
+    /// Reads the current values from `node`, and returns all metrics of the node.
+    pub(super) fn text(&self, node: &Node, format: PageFormat) -> String {
         self.applied.set(gauge_value(node.position().offset.0));
         self.work.update(&node.0.context.supervisor, &node.health().findings);
         self.update_views(node);
@@ -168,7 +170,7 @@ impl Gauges {
             let gauges = self.applications.get_or_init(|| ApplicationMetrics::new(metrics));
             gauges.update(&node.0.applications);
         }
-        metrics.text(&*node.0.context.journal)
+        metrics.text(&*node.0.context.journal, format)
     }
 
     fn update_views(&self, node: &Node) {

@@ -19,8 +19,8 @@ const IDEMPOTENCY_KEY: u8 = b'k';
 pub(super) const FORGOTTEN_UPTO: &[u8] = b"f";
 
 /// The key of a name in the index. A usual one needs no allocation.
-pub(super) fn key(kind: u8, name: &str) -> SmallVec<[u8; 128]> {
-    let mut key = SmallVec::from_slice(&[kind]);
+pub(super) fn key(kind: u8, name: &str) -> SmallVec<u8, 128> {
+    let mut key = SmallVec::from([kind]);
     key.extend_from_slice(name.as_bytes());
     key
 }

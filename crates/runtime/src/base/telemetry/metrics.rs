@@ -10,7 +10,6 @@ use catga_host::BackgroundWriter;
 use catga_journal::{Journal, Role};
 use catga_telemetry::{FaultTexts, NodeTracer};
 use parking_lot::Mutex;
-use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
@@ -76,9 +75,8 @@ impl TelemetryMetrics {
     }
 
     /// Prepares a scrape: copies the counts of lost log lines and spans, and the leadership state, into their metrics.
-    /// Returns the start of the page, which is the text of the unprefixed metrics. The caller appends the main
-    /// registry.
-    pub(crate) fn begin_page(&self, journal: &dyn Journal) -> String {
+    /// Returns the registry of the unprefixed metrics, which begin the page.
+    pub(crate) fn begin_page(&self, journal: &dyn Journal) -> &Mutex<Registry> {
         self.lost_lines.inner().fetch_max(BackgroundWriter::lost_lines(), Ordering::Relaxed);
         let lost_spans = self.tracer.as_ref().map_or(0, |tracer| tracer.lost_spans());
         self.lost_spans.inner().fetch_max(lost_spans, Ordering::Relaxed);
@@ -89,9 +87,6 @@ impl TelemetryMetrics {
         self.has_leader.set((is_leader || leadership.leader.is_some()).into());
         self.term.set(i64::try_from(leadership.term).unwrap_or(i64::MAX));
 
-        let mut page = String::new();
-        let registry = self.unprefixed.lock();
-        encode_registry(&mut page, &registry).expect("a String takes any text");
-        page
+        &self.unprefixed
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct CommandAttempt<'r, 'a> {
     scope: HandlerScope,
     /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. Conditions
     /// that are added afterwards, for the job that runs the command or for its idempotency key, have no entry.
-    subjects: SmallVec<[Subject; 1]>,
+    subjects: SmallVec<Subject, 1>,
     /// True if the handler has read a view that lacks forgotten events. The effect then counts only if no event has
     /// ever had one of the tags passed to `tx.require`.
     distrusts_views: bool,

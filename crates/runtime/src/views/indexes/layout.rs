@@ -38,7 +38,7 @@ const RECORDS: u8 = 0xfe;
 const PACKED_UUID: u8 = 0;
 
 /// Names a stream within its category.
-pub(super) type StreamKey = SmallVec<[u8; 24]>;
+pub(super) type StreamKey = SmallVec<u8, 24>;
 
 /// What the store knows of one stream.
 #[derive(Clone, Message)]
@@ -71,9 +71,9 @@ pub(super) fn stream_key(rest: &str) -> StreamKey {
         |text: &&str| text.len() == 36 && !text.bytes().any(|byte| byte.is_ascii_uppercase());
     let text = rest.strip_prefix('/').filter(is_usual);
     let Some(id) = text.and_then(|text| Uuid::try_parse(text).ok()) else {
-        return StreamKey::from_slice(rest.as_bytes());
+        return StreamKey::from_slice_copy(rest.as_bytes());
     };
-    let mut key = StreamKey::from_slice(&[PACKED_UUID]);
+    let mut key = StreamKey::from([PACKED_UUID]);
     key.extend_from_slice(id.as_bytes());
     key
 }

@@ -192,7 +192,7 @@ fn new_token() -> Result<String, Fault> {
     Ok(format!("{:032x}", u128::from_le_bytes(random)))
 }
 
-fn sha256(token: &str) -> String { format!("{:x}", Sha256::digest(token)) }
+fn sha256(token: &str) -> String { hex::encode(Sha256::digest(token)) }
 
 /// One keyboard sends `ñ` as one character, and another as `n` and a tilde. Both must be the same password.
 fn normalized(password: &Password) -> String { password.expose().nfc().collect() }
