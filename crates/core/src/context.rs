@@ -8,6 +8,7 @@ mod handler_scope;
 mod job;
 pub mod key_owners;
 mod trace_state;
+mod tx_reads;
 mod view_set;
 
 use std::sync::{Arc, OnceLock};
@@ -18,6 +19,7 @@ pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
 pub use self::handler_scope::HandlerScope;
 pub use self::job::JobHandle;
+pub use self::tx_reads::{TxRead, TxReads, TxReadsOf, ViewId};
 pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, ReadLevel, Report};
 

@@ -1,4 +1,5 @@
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -51,6 +52,15 @@ pub enum Condition {
         stream: StreamName,
         /// The attempt.
         attempt: AttemptId,
+    },
+    /// No event after this offset has one of the names. It needs engine version 8.
+    EventsQuiet {
+        /// The view that the handler has read, for operators. The engine does not use it.
+        view: Arc<str>,
+        /// The names of the events that the view folds. Without a name, each event breaks the condition.
+        names: Arc<[Arc<str>]>,
+        /// The offset up to which the view had folded.
+        after: Offset,
     },
 }
 

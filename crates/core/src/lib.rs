@@ -47,6 +47,8 @@ pub use context::{
 };
 #[doc(hidden)]
 pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
+#[doc(hidden)]
+pub use context::{TxRead, TxReads, TxReadsOf, ViewId};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,

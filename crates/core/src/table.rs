@@ -32,7 +32,7 @@ pub use self::store::{
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
     CallSite, EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent,
-    ViewSet,
+    TxReads, ViewId, ViewSet,
 };
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.
@@ -85,6 +85,9 @@ pub trait TableProjection: 'static {
 
 /// Read access to a table on this node. Clones are cheap.
 ///
+/// A handler with a `Tx` runs again if an event that the table folds is recorded between its read and its commit.
+/// [`Tx::require`](crate::Tx::require) narrows that condition, and [`unguarded`](Self::unguarded) drops it.
+///
 /// ```
 /// # use catga_core::{Fault, Table, TableProjection};
 /// #[derive(serde::Deserialize)]
@@ -106,6 +109,8 @@ pub struct Table<T> {
     /// True if queries are allowed after the table has stopped.
     is_read_stopped: bool,
     noted_as: ViewSet,
+    /// None if its reads add no condition to a transaction.
+    guard: Option<ViewId>,
     projection: PhantomData<fn() -> T>,
 }
 
@@ -120,10 +125,24 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
     /// Dropping the future ends the query.
     fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>>;
 
+    /// As [`query`](Self::query), for a handler with a `Tx`. It also notes the read of `view`.
+    ///
+    /// # Errors
+    /// Also when the table lacks rows, since no condition covers those.
+    #[doc(hidden)]
+    fn guarded_query(
+        &self,
+        query: TableQuery,
+        view: ViewId,
+    ) -> TableFuture<'_, Result<RowSet, Fault>> {
+        let _ = view;
+        self.query(query)
+    }
+
     /// Why the table has stopped, if it has.
     fn stopped(&self) -> Option<&Quarantined>;
 
-    /// True if the rows lack effects whose tags are unknown, so that `Tx::require` cannot account for them.
+    /// True if the rows lack effects whose tags are unknown.
     fn has_dead_letters(&self) -> bool {
         false
     }
@@ -133,20 +152,27 @@ impl<T: TableProjection> Table<T> {
     /// A table that is read through `reader`.
     pub fn over(reader: Arc<dyn ReadTable>) -> Self {
         let noted_as = ViewSet::default();
-        Self { reader, is_read_stopped: false, noted_as, projection: PhantomData }
+        Self { reader, is_read_stopped: false, noted_as, guard: None, projection: PhantomData }
     }
 
-    /// The same table, whose reads a transaction sees as `set`; called by the runtime.
+    /// The same table, whose reads are noted under `id`; called by the runtime.
     #[doc(hidden)]
-    pub fn noted_as(self, set: ViewSet) -> Self {
-        Self { noted_as: set, ..self }
+    pub fn noted_as(self, id: ViewId) -> Self {
+        Self { noted_as: id.set(), guard: Some(id), ..self }
+    }
+
+    /// The same table, whose reads add no condition to a transaction. Use it if the decision stays right whatever
+    /// changes meanwhile.
+    #[must_use]
+    pub fn unguarded(&self) -> Self {
+        Self { guard: None, ..self.clone() }
     }
 
     /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
     /// that stopped it, and all later ones.
     ///
-    /// Use it for queries where stale rows are better than none. A transaction that reads such rows and calls
-    /// `Tx::require` fails, since no condition covers the missing events.
+    /// Use it for queries where stale rows are better than none. A handler with a `Tx` also needs
+    /// [`unguarded`](Self::unguarded), since no condition covers the missing events.
     ///
     /// ```
     /// # use catga_core::{Fault, Table, TableProjection};
@@ -323,7 +349,11 @@ impl<T: TableProjection> Table<T> {
         }
         // A retry may store the missing rows while the query runs.
         let had_dead_letters = self.reader.has_dead_letters();
-        let rows = self.reader.query(query).await?;
+        let reading = match self.guard {
+            Some(view) if TxReads::are_collected() => self.reader.guarded_query(query, view),
+            _ => self.reader.query(query),
+        };
+        let rows = reading.await?;
         // A decision on rows that lack an effect may record a duplicate.
         if had_dead_letters || self.reader.has_dead_letters() {
             if CallSite::current() == CallSite::Transaction && !self.is_read_stopped {

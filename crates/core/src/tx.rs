@@ -84,7 +84,7 @@ struct TxState {
     message_id: MessageId,
     incarnation: u64,
     now: Timestamp,
-    /// The offset of the oldest view that the handler may read, when it started.
+    /// The offset of the slowest view of the handler's service, when the handler started.
     views: Offset,
     context: Context,
     /// The context with the tenant of [`Tx::for_tenant`].
@@ -228,15 +228,16 @@ impl Tx {
         Ok(Opened { loaded, stream, shared: Arc::clone(shared) })
     }
 
-    /// Makes the transaction conflict if an event with `tag` is newer than the views that this handler reads.
+    /// Narrows the condition on the lists and read models that the handler reads to the events with `tag`.
     ///
-    /// That includes the views and tables of other services, which it reads through queries. A tag that none of their
-    /// events can have, such as a misspelt one, is the finding `tag-unmatched` of the node's health.
+    /// Without this call, the handler runs again if one of them has missed any event that it folds. Commands that record
+    /// such events then run one after the other. With it, only commands for the same tag do. So tag each event that can
+    /// change the decision.
     ///
-    /// Reading a view alone adds no condition: two commands may decide from the same state (write skew).
+    /// A tag narrows only the views that fold an event which declares it, and there not the events with other tags. It
+    /// also covers what a spawned task reads in the views of the handler's service, which is otherwise not guarded.
     ///
-    /// Tag each event that changes the decision. The condition also covers the reads of a spawned task, if that uses
-    /// the read models, clients or node handle of the handler's service.
+    /// The transaction fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {
         let after = self.shared.views;
         let mut staged = self.shared.staged();
@@ -352,7 +353,19 @@ impl Condition {
             Self::StreamAt { stream, .. }
             | Self::StreamAbsent { stream }
             | Self::WrittenBy { stream, .. } => Some(stream),
-            Self::RecordAt { .. } | Self::TagQuiet { .. } => None,
+            Self::RecordAt { .. } | Self::TagQuiet { .. } | Self::EventsQuiet { .. } => None,
+        }
+    }
+
+    /// True if the condition no longer holds once `event` is recorded; called by the runtime.
+    #[doc(hidden)]
+    pub fn is_broken_by(&self, event: &NewEvent) -> bool {
+        match self {
+            Self::TagQuiet { tag, .. } => event.tags.contains(tag),
+            Self::EventsQuiet { names, .. } => {
+                names.is_empty() || names.iter().any(|name| **name == *event.name)
+            }
+            _ => self.stream() == Some(&event.stream),
         }
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! Layout, with 64-bit little-endian numbers and length-prefixed texts and values: the magic and the format
 //! version; the numbers of the engine; nodes with their starts and sessions; idempotency keys, oldest first;
-//! streams, records and tags, each sorted by name; the idempotency keys of the state, sorted, if there are any;
-//! and the XXH3 of all that. Expired ids and keys are left out.
+//! from engine version 8 on, the last events, sorted by name; streams, records and tags, each sorted by name; the
+//! idempotency keys of the state, sorted, if there are any; and the XXH3 of all that.
+//! Expired ids and keys are left out.
 
 mod bytes;
 mod read;

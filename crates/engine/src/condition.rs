@@ -1,12 +1,13 @@
 use catga_core::{Condition, Offset};
 
-use crate::State;
+use crate::{EVENT_CONDITIONS, Engine, State};
 
 /// Checks whether a condition of an effect holds in the current state.
 ///
 /// # Errors
 /// If it does not hold: the offset of the conflicting effect, or zero if the stream or record does not exist.
-pub(crate) fn check(condition: &Condition, state: &impl State) -> Result<(), Offset> {
+pub(crate) fn check(condition: &Condition, engine: &Engine<impl State>) -> Result<(), Offset> {
+    let state = &engine.state;
     let (holds, at) = match condition {
         Condition::StreamAt { stream, version } => {
             let head = state.get_stream(stream).unwrap_or_default();
@@ -28,6 +29,10 @@ pub(crate) fn check(condition: &Condition, state: &impl State) -> Result<(), Off
             let head = state.get_stream(stream);
             let holds = head.is_some_and(|head| head.writer == *attempt);
             (holds, head.unwrap_or_default().offset)
+        }
+        Condition::EventsQuiet { names, after, .. } if engine.version >= EVENT_CONDITIONS => {
+            let last = engine.last_events.last_of(names);
+            (last <= *after, last)
         }
         // An unknown condition never holds.
         _ => (false, Offset::ZERO),

@@ -4,6 +4,7 @@ use catga_core::{MessageId, Offset, SessionId, Timestamp};
 
 use crate::condition;
 use crate::keys::{KeyAlias, Keys};
+use crate::last_events::LastEvents;
 use crate::rolling::RollingHash;
 use crate::session::{IdRecord, SequenceState};
 use crate::sessions::Sessions;
@@ -23,7 +24,8 @@ use crate::{
 /// | 5 | [`KEYS_IN_STATE`]; journals forget events, and compact their histories |
 /// | 6 | journals compress and merge segments, drop overwritten records, and write the second format of backups |
 /// | 7 | the journal has a secret, for the ids of subscribers and the hashes of private fields |
-pub const ENGINE_VERSION: u32 = 7;
+/// | 8 | [`EVENT_CONDITIONS`] |
+pub const ENGINE_VERSION: u32 = 8;
 
 /// The oldest engine version that this release writes. It reads the entries of all versions.
 ///
@@ -38,6 +40,10 @@ pub const HIGHEST_ENGINE_VERSION: u32 = ENGINE_VERSION + cfg!(feature = "failpoi
 
 /// The first engine version whose idempotency keys are in the [`State`], each with its own expiry time.
 pub const KEYS_IN_STATE: u32 = 5;
+
+/// The first engine version that knows the last event of each name, for
+/// [`EventsQuiet`](catga_core::Condition::EventsQuiet). Before its activation, that condition never holds.
+pub const EVENT_CONDITIONS: u32 = 8;
 
 /// The engine version of a journal that no node has raised yet.
 pub const FIRST_ENGINE_VERSION: u32 = 1;
@@ -56,6 +62,7 @@ pub struct Engine<S> {
     pub(crate) wall: Timestamp,
     pub(crate) sessions: Sessions,
     pub(crate) keys: Keys,
+    pub(crate) last_events: LastEvents,
     pub(crate) rolling: RollingHash,
 }
 
@@ -86,11 +93,12 @@ impl<S: State> Engine<S> {
             wall: Timestamp::default(),
             sessions: Sessions::default(),
             keys: Keys::default(),
+            last_events: LastEvents::default(),
             rolling: RollingHash::new(0),
         }
     }
 
-    /// Copies the engine without its heads, in constant time, to write a checkpoint while this engine keeps applying
+    /// Copies the engine without its heads, which is cheap, to write a checkpoint while this engine keeps applying
     /// entries.
     pub fn without_heads(&self) -> Engine<MemoryState> {
         Engine {
@@ -102,6 +110,7 @@ impl<S: State> Engine<S> {
             wall: self.wall,
             sessions: self.sessions.clone(),
             keys: self.keys.clone(),
+            last_events: self.last_events.clone(),
             rolling: self.rolling.clone(),
         }
     }
@@ -243,9 +252,9 @@ impl<S: State> Engine<S> {
 
     /// Replaces the heads by the result of `keep`, for a journal that stores them itself.
     pub fn with_state<T: State>(self, keep: impl FnOnce(S) -> T) -> Engine<T> {
-        let Self { state, limits, version, offset, time_ms, wall, sessions, keys, rolling } = self;
+        let Self { state, limits, version, offset, time_ms, wall, sessions, keys, last_events, rolling } = self;
         let state = keep(state);
-        Engine { state, limits, version, offset, time_ms, wall, sessions, keys, rolling }
+        Engine { state, limits, version, offset, time_ms, wall, sessions, keys, last_events, rolling }
     }
 
     /// The retention limits for ids and keys.
@@ -298,7 +307,7 @@ impl<S: State> Engine<S> {
             Lookup::Expired => return Err(Verdict::Invalid(InvalidEffect::Expired)),
         }
         for (condition, index) in effect.conditions.iter().zip(0..) {
-            condition::check(condition, &self.state)
+            condition::check(condition, self)
                 .map_err(|at| Verdict::Conflict { condition: index, at })?;
         }
         Ok(())
@@ -342,7 +351,13 @@ impl<S: State> Engine<S> {
             Some(Directive::OpenSession { node, nonce }) => {
                 self.sessions.open(node, *nonce, offset);
             }
-            Some(Directive::RaiseEngine { to }) => self.version = self.version.max(*to),
+            Some(Directive::RaiseEngine { to }) => {
+                // No node has noted the names of earlier events, so each may have had any name.
+                if self.version < EVENT_CONDITIONS && *to >= EVENT_CONDITIONS {
+                    self.last_events.of_others = offset;
+                }
+                self.version = self.version.max(*to);
+            }
             Some(Directive::CloseSession { node }) => self.sessions.close(node),
             None => {}
         }
@@ -354,6 +369,9 @@ impl<S: State> Engine<S> {
             let version = self.state.append(&event.stream, offset, effect.attempt);
             for tag in &event.tags {
                 self.state.put_tag(tag, offset);
+            }
+            if self.version >= EVENT_CONDITIONS {
+                self.last_events.note(&event.name, offset);
             }
             versions.push(version);
             self.rolling.version(version);

@@ -18,6 +18,7 @@ mod sharded;
 mod state;
 
 mod keys;
+mod last_events;
 mod limits;
 mod remembered;
 mod session;
@@ -33,7 +34,7 @@ mod codec;
 pub use checkpoint::RestoreError;
 pub use effect::{Directive, Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
 pub use engine::{
-    ApplyError, ENGINE_VERSION, Engine, FIRST_ENGINE_VERSION, HIGHEST_ENGINE_VERSION,
+    ApplyError, ENGINE_VERSION, EVENT_CONDITIONS, Engine, FIRST_ENGINE_VERSION, HIGHEST_ENGINE_VERSION,
     KEYS_IN_STATE, OLDEST_WRITTEN_ENGINE_VERSION,
 };
 pub use entry::{DecodeEntryError, Entry, MAX_ENTRY_BYTES, MAX_ENTRY_EFFECTS};

@@ -109,6 +109,8 @@ failpoints! {
     PastVersionAsCurrent = "past-version-as-current",
     /// The condition on a tag begins at the applied offset, although the handler has read an older view.
     GuardIgnoresViews = "guard-ignores-views",
+    /// The states, lists and read models that a handler has read add no condition to its effect.
+    ReadsUnguarded = "reads-unguarded",
     /// A saga that a send begins counts events from its own start, not from its cause.
     EventsSinceSend = "events-since-send",
     /// Events are forgotten although a subscriber has not read them.
@@ -286,6 +288,7 @@ impl Failpoint {
         Self::ReplacedSendRuns,
         Self::PastVersionAsCurrent,
         Self::GuardIgnoresViews,
+        Self::ReadsUnguarded,
         Self::EventsSinceSend,
         Self::ForgetsBeforeSubscribers,
         Self::ForgetsBeforeViews,

@@ -80,6 +80,7 @@ use self::releases::{Release, ReleaseGate, Releases};
 use self::secrets::Secrets;
 use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
+use self::views::AllViews;
 use crate::base::context::NodeContext;
 
 /// The components that one node needs to run commands. Each refers only to components that are listed above it, so they
@@ -106,6 +107,8 @@ pub(crate) struct Commands {
     pub(crate) gate: Arc<ReleaseGate>,
     pub(crate) pauses: PauseGate,
     pub(crate) command_tables: CommandTables,
+    /// Set before the handlers are registered.
+    pub(crate) views: OnceLock<AllViews>,
     /// Set once the handlers are registered.
     pub(crate) catalog: OnceLock<Weak<Catalog>>,
     /// Builds the journal records for a transaction's sends. It is a function pointer, since this module must not
@@ -183,11 +186,17 @@ impl Commands {
             releases,
             committer,
             indexes,
+            views: OnceLock::new(),
             catalog: OnceLock::new(),
             pauses,
             command_tables: CommandTables::default(),
             stage_sends,
         }))
+    }
+
+    /// The views of the node.
+    pub(crate) fn views(&self) -> &AllViews {
+        self.views.get().expect("the views are known before any handler runs")
     }
 
     /// Builds the writes that add and remove the `sends` of a transaction.

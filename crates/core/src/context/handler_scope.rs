@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use super::call_site::State;
 use crate::dispatch::{is_command, panicked};
-use crate::{Answer, CallSite, Context, Request, ViewSet, panic_message};
+use crate::{Answer, CallSite, Context, Request, TxReads, panic_message};
 
 thread_local! {
     pub(super) static NOTES: Notes = const {
@@ -31,7 +31,7 @@ pub(super) struct Notes {
 /// What one run of a handler has done outside of its [`Tx`](crate::Tx).
 #[derive(Debug, Default)]
 pub struct HandlerScope {
-    views: ViewSet,
+    reads: TxReads,
     has_unkeyed_call: bool,
 }
 
@@ -59,14 +59,10 @@ impl HandlerScope {
     ) -> Poll<Answer<R, E>> {
         let polled = NOTES.with(|notes| {
             let site = notes.site.replace(State::at(CallSite::Transaction));
-            let views = notes.views.replace(self.views.0);
             let has_unkeyed_call = notes.has_unkeyed_call.replace(self.has_unkeyed_call);
-            let polled = catch_unwind(AssertUnwindSafe(poll));
+            let polled = self.reads.collect(|| catch_unwind(AssertUnwindSafe(poll)));
             notes.site.set(site);
             self.has_unkeyed_call = notes.has_unkeyed_call.replace(has_unkeyed_call);
-            self.views.0 = notes.views.get();
-            // An outer transaction may decide from the answer of this one.
-            notes.views.set(views | self.views.0);
             polled
         });
         polled.unwrap_or_else(|panic| {
@@ -74,9 +70,10 @@ impl HandlerScope {
         })
     }
 
-    /// The views that the handler has read, also through queries and other commands.
-    pub fn views(&self) -> ViewSet {
-        self.views
+    /// Takes what the handler has read outside of its `Tx`.
+    #[inline]
+    pub fn take_reads(&mut self) -> TxReads {
+        std::mem::take(&mut self.reads)
     }
 
     /// True if the handler has published, or sent a command without a key or an id. A rerun does that again.
@@ -112,12 +109,10 @@ mod tests {
     use crate::{Failure, FaultCode};
 
     #[test]
-    fn only_read_views_pass_outwards_also_after_a_panic() {
+    fn nothing_passes_outwards_also_after_a_panic() {
         let (mut outer, mut inner) = (HandlerScope::default(), HandlerScope::default());
         let polled: Poll<Answer<()>> = outer.poll("outer", || {
-            ViewSet(1).note_read();
             inner.poll("inner", || {
-                ViewSet(2).note_read();
                 HandlerScope::note_publication();
                 panic!("at {:?}", CallSite::current())
             })
@@ -125,8 +120,8 @@ mod tests {
         let Poll::Ready(Err(Failure::Fault(fault))) = polled else { panic!("{polled:?}") };
         assert_eq!(fault.code(), FaultCode::Panicked);
         assert_eq!(fault.message(), "the handler of `inner` panicked: at Transaction");
-        assert_eq!((inner.views(), inner.has_unkeyed_call()), (ViewSet(2), true));
-        assert_eq!((outer.views(), outer.has_unkeyed_call()), (ViewSet(3), false));
+        assert!(inner.has_unkeyed_call());
+        assert!(!outer.has_unkeyed_call());
         assert_eq!(CallSite::current(), CallSite::Other);
     }
 }

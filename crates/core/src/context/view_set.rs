@@ -1,11 +1,11 @@
-//! Tracks the views and tables that a transaction reads, also through the queries that it asks.
+//! Tracks which views and tables a query reads, so that a server can tell whether its answer was current.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use super::handler_scope::NOTES;
 
-/// A set of the views and tables of a node, as bits. The runtime assigns all bits but [`STOPPED`](Self::STOPPED).
+/// A set of the views and tables of a node, as bits. Each [`ViewId`](crate::ViewId) has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ViewSet(pub u64);
 
@@ -45,7 +45,7 @@ impl<F: Future> Future for ViewsReadBy<F> {
         let outer = NOTES.with(|notes| notes.views.replace(*this.read));
         let polled = this.future.poll(cx);
         *this.read = NOTES.with(|notes| notes.views.get());
-        // An outer transaction may decide from the answer of this one.
+        // An outer query may decide from the answer of this one.
         ViewSet(outer).note_read();
         polled.map(|output| (output, ViewSet(*this.read)))
     }

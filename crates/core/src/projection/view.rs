@@ -10,7 +10,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use super::Projection;
 use crate::{
     Answer, DecodeError, EncodeError, Fault, FaultCode, FoldError, Offset, Position, RecordedEvent,
-    ViewSet,
+    ViewId, ViewSet,
 };
 
 /// How long a read waits for a running fold. The reader blocks its thread meanwhile.
@@ -35,6 +35,9 @@ impl Drop for Reading {
 ///
 /// The projection is read in closures, so that no lock is held across an `.await`. A closure may read views too.
 ///
+/// A handler with a `Tx` runs again if an event that the projection folds is recorded between its read and its commit.
+/// [`Tx::require`](crate::Tx::require) narrows that condition, and [`unguarded`](Self::unguarded) drops it.
+///
 /// # Example
 /// ```
 /// # use catga::prelude::*;
@@ -53,7 +56,7 @@ impl Drop for Reading {
 /// let total = View::of(Total { cents: 250 });
 /// assert_eq!(total.read(|total| total.cents), Ok(250));
 /// ```
-pub struct View<P>(Arc<ViewCell<P>>, ViewSet);
+pub struct View<P>(Arc<ViewCell<P>>, ViewSet, Option<ViewId>);
 
 impl<P: Projection> View<P> {
     /// A view of `value`, for tests.
@@ -63,13 +66,20 @@ impl<P: Projection> View<P> {
 
     /// A view of the state in `cell`.
     pub fn over(cell: Arc<ViewCell<P>>) -> Self {
-        Self(cell, ViewSet::default())
+        Self(cell, ViewSet::default(), None)
     }
 
-    /// The same view, whose reads a transaction sees as `set`; called by the runtime.
+    /// The same view, whose reads are noted under `id`; called by the runtime.
     #[doc(hidden)]
-    pub fn noted_as(self, set: ViewSet) -> Self {
-        Self(self.0, set)
+    pub fn noted_as(self, id: ViewId) -> Self {
+        Self(self.0, id.set(), Some(id))
+    }
+
+    /// The same view, whose reads add no condition to a transaction. Use it if the decision stays right whatever
+    /// changes meanwhile.
+    #[must_use]
+    pub fn unguarded(&self) -> Self {
+        Self(self.0.clone(), self.1, None)
     }
 
     /// Reads the projection; `read` returns a reply or a rejection.
@@ -99,6 +109,9 @@ impl<P: Projection> View<P> {
             return Err(self.0.unreadable());
         };
         self.1.note_read();
+        if let Some(guard) = self.2 {
+            guard.note_read(self.0.offset());
+        }
         let _reading = Reading(IS_READING.replace(true));
         Ok(read(&state))
     }
@@ -106,7 +119,7 @@ impl<P: Projection> View<P> {
 
 impl<P> Clone for View<P> {
     fn clone(&self) -> Self {
-        Self(self.0.clone(), self.1)
+        Self(self.0.clone(), self.1, self.2)
     }
 }
 

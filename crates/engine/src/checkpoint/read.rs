@@ -12,7 +12,7 @@ use crate::rolling::RollingHash;
 use crate::session::{IdRecord, KeptId, Session};
 use crate::sessions::{NodeStart, STARTS_REMEMBERED};
 use crate::{
-    Engine, HIGHEST_ENGINE_VERSION, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead,
+    EVENT_CONDITIONS, Engine, HIGHEST_ENGINE_VERSION, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead,
     State, StreamHead,
 };
 
@@ -52,6 +52,9 @@ impl Engine<MemoryState> {
         engine.rolling = RollingHash::new(from.number("hash")?);
         engine.read_sessions(&mut from)?;
         engine.read_keys(&mut from)?;
+        if version >= EVENT_CONDITIONS {
+            engine.read_last_events(&mut from)?;
+        }
         engine.read_state(&mut from)?;
         if !from.0.is_empty() {
             engine.read_key_heads(&mut from)?;
@@ -133,6 +136,17 @@ impl Engine<MemoryState> {
                 return Err(corrupt("key"));
             }
             former_ms = since_ms;
+        }
+        Ok(())
+    }
+
+    fn read_last_events(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
+        self.last_events.of_others = self.read_offset(from)?;
+        let mut former = "";
+        for index in 0..from.count(16, "event names")? {
+            let name = ascending(from.text("event name")?, &mut former, index, "event name")?;
+            let last = self.read_offset(from)?;
+            self.last_events.by_name.insert(name.into(), last);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::bytes::ByteWriter;
 use super::{FORMAT, MAGIC};
 use crate::session::{IdRecord, Session};
-use crate::{Engine, MemoryState, State};
+use crate::{EVENT_CONDITIONS, Engine, MemoryState, State};
 
 impl Engine<MemoryState> {
     /// Serializes the engine. Engines with equal states have equal checkpoints.
@@ -28,6 +28,9 @@ impl<S: State> Engine<S> {
         out.number(self.rolling.hash());
         self.write_sessions(&mut out);
         self.write_keys(&mut out);
+        if self.version >= EVENT_CONDITIONS {
+            self.write_last_events(&mut out);
+        }
         write_state(state, &mut out);
         write_key_heads(state, self.time_ms, &mut out);
         let checksum = xxh3_64(&out.0);
@@ -73,6 +76,17 @@ impl<S: State> Engine<S> {
             out.number(alias.offset.0);
             out.number(alias.payload_hash);
             out.number(alias.since_ms);
+        }
+    }
+
+    fn write_last_events(&self, out: &mut ByteWriter) {
+        let mut by_name = Vec::from_iter(&self.last_events.by_name);
+        by_name.sort_unstable();
+        out.number(self.last_events.of_others.0);
+        out.count(by_name.len());
+        for (name, last) in by_name {
+            out.bytes(name.as_bytes());
+            out.number(last.0);
         }
     }
 }

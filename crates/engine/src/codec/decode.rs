@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::{
     AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Tag, Timestamp,
@@ -156,6 +158,7 @@ impl Decoder<'_> {
                 }
                 TAG_QUIET => tag_quiet(&field)?,
                 WRITTEN_BY => self.written_by(&field)?,
+                EVENTS_QUIET => events_quiet(&field)?,
                 _ => continue,
             });
         }
@@ -235,6 +238,24 @@ fn tag_quiet(field: &Field<'_>) -> Result<Condition> {
     }
     let tag = name.ok_or(DecodeEntryError::Unknown { field: "tag" })?;
     Ok(Condition::TagQuiet { tag, after })
+}
+
+#[inline(never)]
+fn events_quiet(field: &Field<'_>) -> Result<Condition> {
+    use layout::events_quiet::*;
+    let mut view = "";
+    let mut names = Vec::<Arc<str>>::new();
+    let mut after = Offset::ZERO;
+    let mut fields = field.fields()?;
+    while let Some(field) = fields.next_rare()? {
+        match field.number {
+            VIEW => view = field.text("view")?,
+            NAMES => names.push(field.text("event name")?.into()),
+            AFTER => after = Offset(field.number()?),
+            _ => {}
+        }
+    }
+    Ok(Condition::EventsQuiet { view: view.into(), names: names.into(), after })
 }
 
 fn message_id(field: &Field<'_>) -> Result<MessageId> {

@@ -1,5 +1,7 @@
+use std::sync::Arc;
+
 use bytes::Bytes;
-use catga_core::{AttemptId, Condition, MessageId, NewEvent, TraceContext};
+use catga_core::{AttemptId, Condition, MessageId, NewEvent, Offset, TraceContext};
 
 use super::layout;
 use super::message::MessageWriter;
@@ -125,6 +127,7 @@ fn condition(condition: &Condition, out: &mut MessageWriter) {
         Condition::WrittenBy { stream, attempt } => {
             out.nested(WRITTEN_BY, |out| written_by(stream.as_str(), *attempt, out));
         }
+        Condition::EventsQuiet { view, names, after } => events_quiet(view, names, *after, out),
         // An unknown condition stays empty, which the decoder rejects.
         _ => {}
     }
@@ -136,6 +139,18 @@ fn expected(name: &str, number: Option<u64>, out: &mut MessageWriter) {
     if let Some(number) = number {
         out.present(NUMBER, number);
     }
+}
+
+#[inline(never)]
+fn events_quiet(view: &str, names: &[Arc<str>], after: Offset, out: &mut MessageWriter) {
+    use layout::events_quiet::*;
+    out.nested(layout::condition::EVENTS_QUIET, |out| {
+        out.bytes(VIEW, view.as_bytes());
+        for name in names {
+            out.bytes(NAMES, name.as_bytes());
+        }
+        out.number(AFTER, after.0);
+    });
 }
 
 fn written_by(stream: &str, attempt: AttemptId, out: &mut MessageWriter) {

@@ -66,12 +66,19 @@ pub(super) mod condition {
     pub(crate) const RECORD_AT: u32 = 3;
     pub(crate) const TAG_QUIET: u32 = 4;
     pub(crate) const WRITTEN_BY: u32 = 5;
+    pub(crate) const EVENTS_QUIET: u32 = 6;
 }
 
 /// A stream, record or tag with its expected version or offset.
 pub(super) mod expected {
     pub(crate) const NAME: u32 = 1;
     pub(crate) const NUMBER: u32 = 2;
+}
+
+pub(super) mod events_quiet {
+    pub(crate) const VIEW: u32 = 1;
+    pub(crate) const NAMES: u32 = 2;
+    pub(crate) const AFTER: u32 = 3;
 }
 
 pub(super) mod written_by {

@@ -185,9 +185,9 @@ fn an_unknown_variant_is_rejected() {
     entry.extend_from_slice(&effect);
     let unknown = DecodeEntryError::Unknown { field: "directive" };
     assert_eq!(Entry::decode(&entry.clone().into()), Err(unknown));
-    // In an entry of engine version 9 (field 1), it is not malformed.
-    entry.splice(0..0, [1 << 3, 9]);
-    assert_eq!(Entry::decode(&entry.into()), Err(DecodeEntryError::NewerEngine { engine: 9 }));
+    // In an entry of engine version 99 (field 1), it is not malformed.
+    entry.splice(0..0, [1 << 3, 99]);
+    assert_eq!(Entry::decode(&entry.into()), Err(DecodeEntryError::NewerEngine { engine: 99 }));
 }
 
 #[test]

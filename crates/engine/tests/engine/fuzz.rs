@@ -1,11 +1,11 @@
 //! Arbitrary bytes cause no panic and no allocation beyond their size.
 
 use bytes::Bytes;
-use catga_engine::{Applied, Engine, Entry, Limits, MemoryState};
+use catga_engine::{Applied, Directive, EVENT_CONDITIONS, Effect, Engine, Entry, Limits, MemoryState};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::support::{effect, event, keyed, opening, write};
+use crate::support::{effect, event, keyed, opening, quiet_since, write};
 
 const ITERATIONS: usize = 8_000;
 const BYTES: usize = 1024;
@@ -15,21 +15,27 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn applied() -> Engine<MemoryState> {
     let mut engine = Engine::new(MemoryState::new(), Limits::default());
-    let entry = seed();
-    engine.apply(&entry, &entry.encode(), &mut Applied::default()).expect("this version");
+    // An entry of the first version stores its idempotency keys in another part of the checkpoint.
+    let later = Entry { engine: 1, effects: vec![keyed(4, "first")], ..Entry::default() };
+    for entry in [seed(), later] {
+        engine.apply(&entry, &entry.encode(), &mut Applied::default()).expect("this version");
+    }
     engine
 }
 
 /// An entry with all kinds of fields.
 fn seed() -> Entry {
-    let full = catga_engine::Effect {
+    let full = Effect {
         events: vec![event("x", &["y"])],
         records: vec![write("x", Some("value"))],
+        conditions: vec![quiet_since(2, &["order.created"])],
         low_water: 4,
         kept: vec![2, 3],
         ..keyed(3, "k")
     };
-    Entry { engine: 1, effects: vec![opening("a", 1), full, effect(2)], ..Entry::default() }
+    let directive = Some(Directive::RaiseEngine { to: EVENT_CONDITIONS });
+    let effects = vec![opening("a", 1), Effect { directive, ..effect(1) }, full, effect(2)];
+    Entry { engine: EVENT_CONDITIONS, effects, ..Entry::default() }
 }
 
 fn try_entry(bytes: Vec<u8>) {

@@ -201,6 +201,7 @@ fn random_entries_reach_every_verdict() {
         "conflict, RecordAt",
         "conflict, TagQuiet",
         "conflict, WrittenBy",
+        "conflict, EventsQuiet",
         "rejected, Expired",
         "rejected, PayloadMismatch",
         "rejected, EngineVersion",

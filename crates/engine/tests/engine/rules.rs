@@ -1,5 +1,6 @@
 //! One test for each rule of the engine.
 
+mod last_events;
 mod sessions;
 
 use catga_core::{Condition, Offset, SessionId};

@@ -4,6 +4,8 @@ pub(crate) mod drafts;
 pub(crate) mod naive;
 pub(crate) mod wire;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::{
     AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Tag, Timestamp,
@@ -108,6 +110,12 @@ pub(crate) fn write(name: &str, value: Option<&'static str>) -> RecordWrite {
 
 pub(crate) fn under(sequence: u64, condition: Condition) -> Effect {
     Effect { conditions: vec![condition], ..effect(sequence) }
+}
+
+/// The condition that no event with one of `names` follows the offset `after`.
+pub(crate) fn quiet_since(after: u64, names: &[&str]) -> Condition {
+    let names = names.iter().map(|name| Arc::from(*name)).collect();
+    Condition::EventsQuiet { view: "orders".into(), names, after: Offset(after) }
 }
 
 pub(crate) const fn counted(offset: u64) -> Verdict {

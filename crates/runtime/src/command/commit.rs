@@ -31,6 +31,7 @@ use crate::command::faults::{in_doubt, too_late};
 use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
 use crate::command::releases::Releases;
+use crate::command::views::Holds;
 
 /// If the call is a send or a step of another application, makes `effect` name that job and its caller.
 pub(crate) fn add_receipt(context: &Context, effect: &mut Effect) {
@@ -56,6 +57,8 @@ pub(crate) struct Committer {
     ids: Arc<MessageIds>,
     forwarder: Arc<Forwarder>,
     releases: Arc<Releases>,
+    /// An effect with events waits for these before it is proposed.
+    pub(crate) holds: Arc<Holds>,
     /// True if the program has root keys for personal data, so that its commands may contain such data.
     has_personal_data: bool,
     /// The sequence number for the next [`AttemptId`] of this node.
@@ -70,7 +73,9 @@ impl Committer {
         releases: Arc<Releases>,
         has_personal_data: bool,
     ) -> Self {
-        Self { node, ids, forwarder, releases, has_personal_data, attempts: AtomicU64::new(0) }
+        let holds = Arc::new(Holds::new(Arc::clone(&node)));
+        let attempts = AtomicU64::new(0);
+        Self { node, ids, forwarder, releases, holds, has_personal_data, attempts }
     }
 
     /// Makes the effect of `command` valid only in the current term, in which this node must be the leader.

@@ -241,7 +241,7 @@ impl CommandPath {
         let applied = commands.node.journal.applied();
         if report.visible && applied.get() < offset {
             let until = commands.node.host.now().saturating_add(commands.node.limits.visible_wait);
-            report.visible = self.views.guarded.has_deferred_table()
+            report.visible = commands.views().has_deferred
                 && commands.node.deadlines.by(until, applied.reach(offset)).await.unwrap_or(false);
         }
     }

@@ -19,12 +19,12 @@ use crate::command::indexes::Indexes;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
 use crate::command::streams::{boundary_writes, not_ended};
+use crate::command::views::check_required;
 
 /// The part of an effect that comes from a transaction. The [`Author`] adds the rest, such as an answer or a cursor.
 pub(crate) struct Draft {
     pub(crate) writes: Writes,
-    /// True if one of the conditions is on a tag. A handler adds those with `tx.require`, to guard what it read in
-    /// views.
+    /// True if the handler has called `tx.require`.
     pub(crate) requires_tag: bool,
     /// The aggregate state that each stream opened by the handler will have after the effect, where it is known.
     pub(crate) states: Vec<(StreamName, AggregateState)>,
@@ -46,19 +46,19 @@ pub(crate) async fn from_tx<A: Author>(
     // Begun streams: some events may only continue a stream, so check that their streams exist.
     let continued = tx.take_continued_streams();
     if run.has_succeeded && !continued.is_empty() {
-        Box::pin(rules::check_begun_in_time(run, &continued)).await.map_err(A::not_admitted)?;
+        Box::pin(rules::check_begun_in_time(run, &continued)).await?;
     }
 
     // Tenants: each stream that gets events must belong to the tenant for which the transaction acts.
     let context = tx.context();
     commands.node.check_tenant(context.tenant.as_deref())?;
     if run.has_succeeded && commands.node.has_tenants() {
-        Box::pin(commands.streams.tenants.admit_writes(tx)).await.map_err(A::not_admitted)?;
+        Box::pin(commands.streams.tenants.admit_writes(tx)).await?;
     }
 
     // Shards: a guard sees only the events of this shard, and the name of a send applies only here.
     if let Some(rule) = &commands.node.copied.of_shard {
-        tx.with_staged(|staged| rule.admit_staged(staged)).map_err(A::not_admitted)?;
+        tx.with_staged(|staged| rule.admit_staged(staged))?;
     }
 
     author.admit_tx(tx).await?;
@@ -70,22 +70,23 @@ pub(crate) async fn from_tx<A: Author>(
         replaced = Some(Box::pin(rules::find_replaced(run, tx, author)).await?);
     }
 
+    // Guards: each state, list and read model that the handler has read adds a condition.
+    let mut own_conditions = usize::MAX;
+    if !run.reads.is_empty() {
+        own_conditions = Box::pin(rules::add_guards(run, tx, author)).await;
+    }
+
     author.prepare_sends(tx).await?;
 
     // No await may follow.
     let answer_bytes = author.encode_answer()?;
     let mut staged = tx.finish_in_place()?;
 
-    // Guards: a view that the handler has read may have lacked an event with a required tag. Tighten the conditions
-    // from `tx.require(tag)`, so that the effect fails in that case.
-    let requires_tag = rules::cover_views(run, &mut staged)?;
+    // Required tags: an event of the program must declare each.
+    let requires_tag = check_required(commands, &staged, own_conditions)?;
     if !run.has_succeeded {
         rules::discard_changes(&mut staged);
     }
-    if requires_tag && run.views.distrust_incomplete(run.read, &mut staged) {
-        author.on_incomplete_view()?;
-    }
-    run.views.check_caused(&commands.node, run.decider, &staged);
 
     // Sizes: neither the answer nor an event may exceed the limit.
     let limit = commands.node.limits.answer_bytes;

@@ -5,7 +5,9 @@
 //! needs no handler at all, such as the opening of a session.
 //!
 //! [`reservations`] assigns a stream to one follower if the effects of several followers conflict on it.
+//! [`peer_holds`] makes room for a handler whose guard has failed on a follower.
 
+mod peer_holds;
 mod reservations;
 
 use std::collections::HashSet;
@@ -17,6 +19,7 @@ use catga_core::{NodeName, Offset, StreamName};
 use catga_engine::{Effect, Verdict};
 use catga_journal::{Committed, RecordedOutcome};
 
+use self::peer_holds::PeerHolds;
 use self::reservations::Reservations;
 use crate::command::Commands;
 use crate::command::admission::saga_keys;
@@ -30,6 +33,7 @@ use crate::command::streams::queues::{EffectDecision, StreamPermit};
 pub(crate) struct PeerEffects {
     commands: Arc<Commands>,
     reservations: Reservations,
+    holds: PeerHolds,
 }
 
 /// A stream to which an effect appends events under a condition. Commands on such a stream can conflict.
@@ -41,7 +45,7 @@ struct CheckedStream {
 
 impl PeerEffects {
     pub(crate) fn new(commands: Arc<Commands>) -> Self {
-        Self { commands, reservations: Reservations::default() }
+        Self { commands, reservations: Reservations::default(), holds: PeerHolds::default() }
     }
 
     /// Commits the effect of the balanced follower `from`, and responds with the verdict.
@@ -60,6 +64,12 @@ impl PeerEffects {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
+
+        let guarded = self.holds.take(from, &effect);
+        let own_hold = guarded.as_ref().and_then(|guarded| guarded.hold());
+        if let Some(held) = commands.committer.holds.wait(&effect.events, own_hold, call.until) {
+            held.await;
+        }
 
         // Before it ran the handler, the follower caught up with the leader of `term`. Refuse the effect if the term
         // has changed since: another leader may have committed effects that the handler has not seen.
@@ -104,6 +114,12 @@ impl PeerEffects {
             }
             _ => None,
         };
+        if let Some(guarded) = guarded
+            && matches!(committed.verdict, Verdict::Conflict { .. })
+            && queue_at.is_none()
+        {
+            self.holds.keep(*guarded, &commands.committer.holds);
+        }
         ForwardResponse::Ordered(OrderVerdict { committed, queue_at })
     }
 

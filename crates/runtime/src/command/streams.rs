@@ -52,7 +52,9 @@ pub(crate) struct Streams {
     /// The queues of the streams that commands are using.
     pub(super) queues: Arc<StreamQueues>,
     /// The queues of contended tags. They are separate from `queues`, since a tag and a stream may have the same name.
-    tag_queues: Arc<StreamQueues>,
+    pub(super) tag_queues: Arc<StreamQueues>,
+    /// The queues of the views whose guards have failed.
+    pub(super) view_queues: Arc<StreamQueues>,
     aggregates: AggregateCache,
     /// Set before the node serves. It stays empty if the node has no disk, or cannot identify its build (only the build
     /// that wrote a snapshot may use it).
@@ -74,7 +76,8 @@ impl Streams {
             releases,
             indexes,
             queues,
-            tag_queues: Arc::new(StreamQueues::of_tags()),
+            tag_queues: Arc::new(StreamQueues::of(Contended::Tag)),
+            view_queues: Arc::new(StreamQueues::of(Contended::View)),
             aggregates: AggregateCache::new(),
             snapshots: OnceLock::new(),
         }

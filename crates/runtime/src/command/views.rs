@@ -4,51 +4,63 @@
 //! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
 //! the feature folder [`views`](crate::views).
 //!
-//! The children implement *guards*. A handler that decides from a view calls `tx.require(tag)`. If the view had not yet
-//! folded some event with that tag, the effect does not count and the handler runs again.
+//! The children implement *guards*: each read of a handler with a `Tx` adds a condition to its effect. If an event has
+//! changed what the handler read, the effect does not count and the handler runs again.
 //!
-//! - [`guard`] chooses the offset after which an event with the tag makes the handler run again.
-//! - [`all_views`] describes the views of the node for the guards.
-//! - [`reach`] works out which views the guard of each service covers, while the node is built.
-//! - [`tag_checks`] looks for mistakes in the required tags, with the help of the next three.
-//! - [`tags`] finds a required tag that matches no event.
-//! - [`void_guards`] watches the handlers that require a tag and do not record it.
-//! - [`claims`] makes two handlers conflict if they take the same value, such as a user name, under different tags.
+//! - [`all_views`] describes the views of the node.
+//! - [`declared_events`] knows their events and tags, and so what `tx.require(tag)` narrows.
+//! - [`guard`] turns the reads of a handler into conditions.
+//! - [`activation`] activates the engine version that the condition on a whole view needs.
+//! - [`turn`] queues the handlers whose guards have failed.
+//! - [`holds`] delays the effects that would make such a handler fail again.
 
+mod activation;
 mod all_views;
-mod claims;
+mod declared_events;
 mod guard;
-mod reach;
-mod tag_checks;
-mod tags;
-mod void_guards;
+mod holds;
+mod turn;
 
 use std::sync::Arc;
 
 use catga_core::Offset;
 use catga_journal::Watermark;
+use catga_journal::failpoints::Failpoint;
 
-pub(crate) use self::all_views::Gaps;
-pub(crate) use self::guard::{Guard, GuardedViews};
-pub(crate) use self::reach::ViewReach;
-pub(crate) use self::tags::DeclaredTags;
-pub(crate) use self::void_guards::Decider;
+pub(crate) use self::all_views::{AllViews, Gaps, KnownView};
+pub(crate) use self::declared_events::DeclaredEvents;
+pub(crate) use self::guard::{
+    Guards, check_required, guard_reads, incomplete_view, note_condition, note_stream,
+};
+pub(crate) use self::holds::{Hold, HoldNumber, Holds};
+pub(crate) use self::turn::{Contest, Turn};
 use crate::base::race::yield_now;
 
-/// The projections and tables that one service reads.
+/// Some projections and tables, such as those that one service reads.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Views {
-    /// How far each of the service's own views has folded.
+    /// How far each of the views has folded.
     own: Arc<[Arc<Watermark>]>,
-    /// The views that `Tx::require` covers in the service. They include the views of the other services that it can
-    /// query.
-    pub(crate) guarded: Arc<GuardedViews>,
 }
 
 impl Views {
-    /// Creates a `Views` that is only used to wait for `watermarks`. Its `guarded` set is empty.
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
-        Self { own: watermarks.into(), guarded: Arc::default() }
+        Self { own: watermarks.into() }
+    }
+
+    /// The offset of the view that is furthest behind `applied`. The conditions of `tx.require` begin there at the
+    /// latest, so that they also cover the reads of a spawned task.
+    ///
+    /// A quarantined view is left out: it rejects reads, and its offset would make each such effect conflict forever.
+    pub(crate) fn slowest(&self, applied: Offset) -> Offset {
+        let lagging = self.own.iter().filter_map(|folded| {
+            let offset = folded.get();
+            (offset < applied && !folded.is_closed()).then_some(offset)
+        });
+        match lagging.min() {
+            Some(slowest) if !Failpoint::GuardIgnoresViews.is_active() => slowest,
+            _ => applied,
+        }
     }
 
     /// Waits until each view has folded up to `offset` or is quarantined (stopped for good after a failure).

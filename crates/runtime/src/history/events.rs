@@ -6,11 +6,13 @@
 //!
 //! - [`selection`]: the filters of a read, such as a stream, a tag or a time.
 //! - [`paging`]: reads one page.
+//! - [`guard`]: adds the condition of a read to a transaction.
 //! - [`live`]: reads page after page, and then waits for new events.
 //! - [`past_state`]: folds the events of one stream into the state that its aggregate had at some point.
 
 #[cfg(test)]
 mod fuzz;
+mod guard;
 mod live;
 mod paging;
 mod past_state;
@@ -51,6 +53,8 @@ pub struct Events {
     scope: TenantScope,
     /// True if the tags are those of an operator, to which the rule of shards does not apply.
     has_operators_tags: bool,
+    /// True if a read adds no condition to a transaction.
+    is_unguarded: bool,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -79,6 +83,7 @@ impl Events {
             is_back: false,
             scope,
             has_operators_tags: false,
+            is_unguarded: false,
         }
     }
 
@@ -155,6 +160,13 @@ impl Events {
     /// Reads for `tenant`, in place of the tenant of the current call.
     pub fn of_tenant(mut self, tenant: impl Into<Arc<str>>) -> Self {
         self.scope = TenantScope::Of(Some(tenant.into()));
+        self
+    }
+
+    /// Adds no condition to a transaction. Otherwise a handler with a `Tx` runs again if the selected stream, tag or
+    /// types get an event between its read and its commit.
+    pub fn unguarded(mut self) -> Self {
+        self.is_unguarded = true;
         self
     }
 

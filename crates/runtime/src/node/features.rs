@@ -265,10 +265,7 @@ impl Node {
     /// The projections and tables that have not yet folded all effects up to `offset`.
     #[doc(hidden)]
     pub fn views_behind(&self, offset: Offset) -> ViewSet {
-        // `views` has one entry per message type. Any entry will do, since its `guarded` refers to all views of the
-        // node.
-        let any_entry = self.0.views.values().next();
-        any_entry.map_or(ViewSet::STOPPED, |views| views.guarded.behind(offset))
+        self.0.commands.views().behind(offset)
     }
 
     /// True if the program has declared that it has tenants.

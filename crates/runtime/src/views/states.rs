@@ -10,9 +10,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Fault, HandlerScope, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
+    Aggregate, Fault, HandlerScope, Index, StreamKey, StreamName, TxReads, ViewId, read_state,
 };
-use catga_journal::Watermark;
 
 pub use self::list::List;
 use super::indexes::reader::Caller;
@@ -21,6 +20,7 @@ use crate::base::context::NodeContext;
 use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
+use crate::command::views::note_stream;
 use crate::history::events::caller_has_tx;
 
 /// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
@@ -91,18 +91,15 @@ struct StateSource {
 #[derive(Clone, Debug)]
 pub(crate) struct DeclaredStates {
     pub(crate) aggregate: TypeId,
-    /// Each read adds this view to those that the current handler has read.
-    pub(crate) view: ViewSet,
-    /// How far that view counts as folded: always to the end, since commands never wait for it.
-    pub(crate) folded: Arc<Watermark>,
+    /// The view by which a transaction is guarded that reads a list. `None` if there is no `indexer`.
+    pub(crate) view: Option<ViewId>,
     /// `None` if the aggregate has no indexes, or the node does not keep them.
     pub(crate) indexer: Option<Arc<Indexer>>,
 }
 
 impl DeclaredStates {
     pub(crate) fn without_indexes<A: Aggregate>() -> Self {
-        let folded = Arc::new(Watermark::new(Offset(u64::MAX)));
-        Self { aggregate: TypeId::of::<A>(), view: ViewSet::default(), folded, indexer: None }
+        Self { aggregate: TypeId::of::<A>(), view: None, indexer: None }
     }
 
     pub(crate) fn find<A: Aggregate>(all: &[Self]) -> Option<&Self> {
@@ -123,8 +120,8 @@ impl<A: Aggregate> States<A> {
 
     /// Reads the aggregate of the stream `key`; none if the stream does not exist or has ended.
     ///
-    /// This adds no condition to a transaction. A handler that decides by the aggregate uses
-    /// [`Tx::load`](catga_core::Tx::load).
+    /// In a handler with a `Tx`, this adds the condition of [`Tx::load`](catga_core::Tx::load). Prefer that method for a
+    /// stream that the handler changes, since its commands then share the syncs of the disk.
     ///
     /// # Errors
     /// When the stream cannot be read or folded, or belongs to [another tenant](crate::Builder::separate_tenants) or
@@ -135,6 +132,9 @@ impl<A: Aggregate> States<A> {
         let commands = node.commands();
         let caller = self.source.begin_read(&commands.node).await?;
         commands.node.copied.check_own(&stream)?;
+        if !self.source.is_unguarded && TxReads::are_collected() {
+            Box::pin(note_stream(commands, &stream)).await?;
+        }
 
         // The first condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() }
@@ -175,7 +175,7 @@ impl<A: Aggregate> States<A> {
     }
 
     /// Returns states for a handler with a `Tx` whose decision stays right if the aggregates change meanwhile. Their
-    /// reads do not raise the finding `state-unguarded`.
+    /// reads add no condition to the transaction.
     #[must_use]
     pub fn unguarded(&self) -> Self {
         let source = StateSource { is_unguarded: true, ..self.source.clone() };
@@ -184,12 +184,9 @@ impl<A: Aggregate> States<A> {
 }
 
 impl StateSource {
-    /// Notes the read for the guards of the current handler, and returns who reads. Outside of a query and of a
-    /// transaction, nothing has waited for the acknowledged writes yet, so it does.
+    /// Returns who reads. Outside of a query and of a transaction, nothing has waited for the acknowledged writes yet,
+    /// so it does.
     async fn begin_read(&self, node: &NodeContext) -> Result<Caller, Fault> {
-        if !self.is_unguarded {
-            self.declared.view.note_read();
-        }
         let scope = self.scope.clone().unwrap_or_else(TenantScope::current);
         node.check_tenant(scope.tenant())?;
 

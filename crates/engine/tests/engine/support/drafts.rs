@@ -1,10 +1,12 @@
 //! Random entries. A draft describes an effect relative to the current state, such as a sequence near the low-water
 //! mark or a condition that barely fails. Purely random numbers would nearly always be rejected.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use catga_core::{AttemptId, Condition, NewEvent, Offset, SessionId, TraceContext};
 use catga_engine::{
-    Directive, Effect, Entry, IdempotencyKey, Limits, Metadata, RecordWrite, RecordedAnswer,
+    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, Limits, Metadata, RecordWrite, RecordedAnswer,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -67,6 +69,7 @@ enum Kind {
     RecordAt,
     TagQuiet,
     WrittenBy,
+    EventsQuiet,
 }
 
 pub(crate) fn limits() -> impl Strategy<Value = Limits> {
@@ -80,7 +83,14 @@ pub(crate) fn limits() -> impl Strategy<Value = Limits> {
 }
 
 pub(crate) fn steps(max: usize) -> impl Strategy<Value = Vec<Step>> {
-    vec(step(), 1..max).prop_map(|mut steps| {
+    (vec(step(), 1..max), 0..max).prop_map(|(mut steps, raised_at)| {
+        // No random entry has this version. Idempotency keys have other rules in it, so the entry has no other draft.
+        if raised_at < steps.len() {
+            let raise = Draft { who: Who::Raise(0, EVENT_CONDITIONS), ahead: 9, ..Draft::plain() };
+            let effects = vec![raise];
+            let engine = EVENT_CONDITIONS;
+            steps.insert(raised_at, Step { engine, elapsed_ms: 0, wall_ms: 0, effects, restored: false });
+        }
         // Every node starts first, since most effects would be expired otherwise.
         let starts = (0..NODES.len())
             .map(|node| Draft { who: Who::Start(node, 0, false), ..Draft::plain() });
@@ -168,6 +178,7 @@ fn kind() -> impl Strategy<Value = Kind> {
         Just(Kind::RecordAt),
         Just(Kind::TagQuiet),
         Just(Kind::WrittenBy),
+        Just(Kind::EventsQuiet),
     ]
 }
 
@@ -238,7 +249,7 @@ fn answer(rejected: bool, number: u64) -> RecordedAnswer {
 
 fn event(at: usize, tags: &[usize]) -> NewEvent {
     let tags: Vec<_> = tags.iter().map(|tag| NAMES[*tag]).collect();
-    super::event(NAMES[at], &tags)
+    NewEvent { name: NAMES[at].into(), ..super::event(NAMES[at], &tags) }
 }
 
 fn record(at: usize, value: Option<u8>) -> RecordWrite {
@@ -270,6 +281,12 @@ fn condition((kind, at, twist): (Kind, usize, u64), model: &Naive) -> Condition 
             let mut attempt = model.head(&stream).map(|head| head.2).unwrap_or_default();
             attempt.term += twist;
             Condition::WrittenBy { stream, attempt }
+        }
+        Kind::EventsQuiet => {
+            let names: Arc<[Arc<str>]> = NAMES[..at].iter().map(|name| Arc::from(*name)).collect();
+            let last = model.last_event(&names).unwrap_or(0);
+            let after = Offset(last.saturating_sub(twist));
+            Condition::EventsQuiet { view: "orders".into(), names, after }
         }
     }
 }

@@ -1,8 +1,10 @@
 //! A naive model of the engine, which searches the list of all recorded effects.
 
+use std::sync::Arc;
+
 use catga_core::{AttemptId, Condition, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
 use catga_engine::{
-    Directive, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup, Verdict,
+    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup, Verdict,
 };
 
 pub(crate) struct Counted {
@@ -108,6 +110,10 @@ impl Naive {
                 Some((_, _, writer)) if writer == *attempt => None,
                 other => Some(other.map_or(0, |head| head.1)),
             },
+            Condition::EventsQuiet { names, after, .. } => match self.last_event(names) {
+                Some(last) => (last > after.0).then_some(last),
+                None => Some(0),
+            },
             _ => unreachable!("the tests write no other condition"),
         }
     }
@@ -138,6 +144,18 @@ impl Naive {
             counted.effect.events.iter().any(|event| event.tags.contains(tag))
         });
         tagged.map(|(offset, _)| offset).last()
+    }
+
+    /// The last effect that has an event with one of `names`, or that has activated such conditions. None before that.
+    pub(crate) fn last_event(&self, names: &[Arc<str>]) -> Option<u64> {
+        let (activation, _) = self.numbered().find(|(_, counted)| {
+            matches!(counted.effect.directive, Some(Directive::RaiseEngine { to }) if to >= EVENT_CONDITIONS)
+        })?;
+        let is_named = |name: &str| names.is_empty() || names.iter().any(|it| **it == *name);
+        let named = self
+            .numbered()
+            .filter(|(_, counted)| counted.effect.events.iter().any(|event| is_named(&event.name)));
+        Some(named.map(|(offset, _)| offset).fold(activation, u64::max))
     }
 
     pub(crate) fn version(&self) -> u32 {

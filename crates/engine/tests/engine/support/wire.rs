@@ -111,7 +111,7 @@ pub(crate) struct Record {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Condition {
-    #[prost(oneof = "ConditionKind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "ConditionKind", tags = "1, 2, 3, 4, 5, 6")]
     pub(crate) kind: Option<ConditionKind>,
 }
 
@@ -127,6 +127,18 @@ pub(crate) enum ConditionKind {
     TagQuiet(TagQuiet),
     #[prost(message, tag = "5")]
     WrittenBy(WrittenBy),
+    #[prost(message, tag = "6")]
+    EventsQuiet(EventsQuiet),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct EventsQuiet {
+    #[prost(string, tag = "1")]
+    pub(crate) view: String,
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) names: Vec<String>,
+    #[prost(uint64, tag = "3")]
+    pub(crate) after: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -294,7 +306,7 @@ fn record(write: &catga_engine::RecordWrite) -> Record {
 }
 
 fn condition(condition: &catga_core::Condition) -> Condition {
-    use catga_core::Condition::{RecordAt, StreamAbsent, StreamAt, TagQuiet, WrittenBy};
+    use catga_core::Condition::{EventsQuiet, RecordAt, StreamAbsent, StreamAt, TagQuiet, WrittenBy};
     let kind = match condition {
         StreamAt { stream, version } => {
             let (stream, version) = (stream.to_string(), Some(*version));
@@ -315,6 +327,11 @@ fn condition(condition: &catga_core::Condition) -> Condition {
             sequence: attempt.message.sequence,
             term: attempt.term,
             attempt: attempt.sequence,
+        }),
+        EventsQuiet { view, names, after } => ConditionKind::EventsQuiet(self::EventsQuiet {
+            view: view.to_string(),
+            names: names.iter().map(ToString::to_string).collect(),
+            after: after.0,
         }),
         _ => unreachable!("the tests write no other condition"),
     };

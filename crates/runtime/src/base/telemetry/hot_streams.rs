@@ -1,7 +1,7 @@
 //! Finds the *hot* streams: the streams on which commands have conflicted and waited the most in the last minute.
 //!
 //! The minute is a sliding window of six buckets of ten seconds. Each bucket has a total and a count for each stream.
-//! Tags are counted like streams. A command that neither conflicts nor waits never runs this code.
+//! Tags and views are counted like streams. A command that neither conflicts nor waits never runs this code.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,6 +29,9 @@ pub enum Contended {
     Stream,
     /// A tag. In a [`HotStream`], the [`StreamName`] then holds the text of the tag.
     Tag,
+    /// A projection, a table or the indexes of an aggregate, which handlers with a `Tx` read. In a [`HotStream`], the
+    /// [`StreamName`] then holds the name of the view.
+    View,
 }
 
 /// The conflicts and the waits of commands on one stream, or on all streams together.
@@ -65,7 +68,7 @@ impl Contention {
     }
 }
 
-/// A stream or a tag with its contention.
+/// A stream, a tag or a view with its contention.
 pub type HotStream = ((Contended, StreamName), Contention);
 
 /// The contention of each stream or tag.

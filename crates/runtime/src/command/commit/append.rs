@@ -69,6 +69,9 @@ impl Committer {
         call: &mut AdmittedCommand<'_>,
         effect: Effect,
     ) -> Result<Offset, Fault> {
+        if let Some(held) = self.holds.wait(&effect.events, None, call.until) {
+            held.await;
+        }
         let id = effect.id;
         let key = effect.key.clone();
         let pending = self.propose(call, effect)?;

@@ -4,6 +4,8 @@
 //! Imports of history and copies from other applications use this, so that many effects share the syncs of the log.
 //! A condition chains each effect to its predecessor. So if one effect does not count, no later effect counts either.
 
+use std::time::Duration;
+
 use catga_core::{Condition, Fault};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -20,6 +22,10 @@ impl Committer {
         &self,
         effects: Vec<InternalEffect<'_>>,
     ) -> Result<bool, Fault> {
+        let held = effects.iter().find_map(|it| self.holds.wait(&it.events, None, Duration::MAX));
+        if let Some(held) = held {
+            held.await;
+        }
         self.ids.check_session()?;
 
         let mut after_previous = None;

@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use catga_core::secret_fields::with_blank_passwords;
-use catga_core::{CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
+use catga_core::{Condition, CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
 use smallvec::SmallVec;
@@ -29,7 +29,11 @@ use crate::command::commit::changed_meanwhile;
 use crate::command::effect::{self, HandlerRun};
 use crate::command::faults::{invalid_effect, too_late};
 use crate::command::streams::queues::EffectDecision;
-use crate::command::views::{Decider, Guard, GuardedViews};
+use crate::command::views::{Contest, Guards};
+
+/// A command without guards takes a turn if a hold has delayed it, and it has had this many conflicts before. An earlier
+/// turn would delay the next command on a hot stream, which would then take a turn too.
+const CONFLICTS_BEFORE_TURN: u32 = 3;
 
 /// One run of the handler of a command, with the state that is needed to commit the effect and to explain a conflict.
 pub(super) struct CommandAttempt<'r, 'a> {
@@ -38,16 +42,19 @@ pub(super) struct CommandAttempt<'r, 'a> {
     /// A hash of the element order in the message's lists. A retry is recognized by the effect's *digest*, a hash of
     /// the payload that ignores all order. That suits sets but not lists, so this hash is mixed into the digest.
     order: u64,
-    /// The offset that the views had reached when the attempt began.
-    guard: Guard,
+    /// How often the command has conflicted before this attempt.
+    conflicts: u32,
     /// What the handler has read and called while it ran.
     scope: HandlerScope,
     /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. Conditions
     /// that are added afterwards, for the job that runs the command or for its idempotency key, have no entry.
     subjects: SmallVec<[Subject; 1]>,
-    /// True if the handler has read a view that lacks forgotten events. The effect then counts only if no event has
-    /// ever had one of the tags passed to `tx.require`.
-    distrusts_views: bool,
+    /// `None` if the handler has read nothing outside of its `Tx`.
+    guards: Option<Arc<Guards>>,
+    /// True if the hold of another handler has delayed the effect.
+    was_held: bool,
+    /// The conditions of the transaction. They are kept only if the command [may need a turn](Self::may_need_turn).
+    conditions: Vec<Condition>,
 }
 
 /// Why an attempt has no answer.
@@ -63,17 +70,19 @@ impl From<Fault> for Unanswered {
 }
 
 impl<'r, 'a> CommandAttempt<'r, 'a> {
-    pub(super) fn begin(run: &'r mut Run<'a>, reader: Arc<StreamReader>) -> Self {
+    pub(super) fn begin(run: &'r mut Run<'a>, reader: Arc<StreamReader>, conflicts: u32) -> Self {
         let commands = &*run.path.commands;
         run.call.enter(Stage::Handler);
         let has_digest = run.call.joined.is_none() && commands.committer.records_digests();
         let order = if has_digest { with_blank_passwords(|| run.typed.order()).0 } else { 0 };
         Self {
             order,
-            guard: run.path.views.guarded.begin(commands.node.journal.applied().get()),
+            conflicts,
             scope: HandlerScope::default(),
             subjects: SmallVec::new(),
-            distrusts_views: false,
+            guards: None,
+            was_held: false,
+            conditions: Vec::new(),
             run,
             reader,
         }
@@ -83,6 +92,9 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
     pub(super) async fn execute(&mut self) -> Result<Execution, Unanswered> {
         let mut tx = self.transaction();
         let answer = self.handle(&mut tx).await?;
+        if self.run.path.commands.committer.holds.is_any() && answer.is_ok() {
+            Box::pin(self.wait_for_holds(&tx)).await;
+        }
 
         let Proposed { pending, decision } = match self.propose(tx, &answer).await {
             Ok(proposed) => proposed,
@@ -125,7 +137,8 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         let source: Arc<dyn Source> = self.reader.clone();
         let node = &self.run.path.commands.node;
         let id_check = node.copied.of_shard.clone().map(|rule| rule.ids_of_commands());
-        Tx::new(call.id, node.journal.incarnation(), call.at, self.guard.offset, context, source)
+        let views = self.run.path.views.slowest(node.journal.applied().get());
+        Tx::new(call.id, node.journal.incarnation(), call.at, views, context, source)
             .with_id_key(Some(call.id_key))
             .with_id_check(id_check)
     }
@@ -152,19 +165,29 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         node.deadlines.by(until, handled).await.map_err(|_| too_late())
     }
 
+    /// Waits for the handlers in their turns whose conditions the events of `tx` would break.
+    async fn wait_for_holds(&mut self, tx: &Tx) {
+        let path = self.run.path;
+        let holds = &path.commands.committer.holds;
+        let own_hold = self.reader.hold;
+        let until = self.run.call.until;
+        if let Some(held) = tx.with_staged(|staged| holds.wait(&staged.events, own_hold, until)) {
+            self.was_held = true;
+            self.reader.announce_wait();
+            held.await;
+        }
+    }
+
     /// Turns `tx` and `answer` into an effect, and proposes the effect.
     async fn propose(&mut self, tx: Tx, answer: &UntypedAnswer) -> Result<Proposed, Unproposed> {
         let path = self.run.path;
-        let context = self.run.context;
+        let reads = self.scope.take_reads();
         let run = HandlerRun {
             commands: &path.commands,
             command: Some(path.name),
             until: Some(self.run.call.until),
             has_succeeded: answer.is_ok(),
-            views: &path.views.guarded,
-            guard: self.guard,
-            read: self.scope.views(),
-            decider: Decider::command(path.name, self.run.call.id, context.causation),
+            reads: reads.as_slice(),
         };
         let mut author = CommandAuthor::new(self, answer);
         let draft = effect::from_tx(&tx, &run, &mut author).await?;
@@ -174,13 +197,13 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
 
     /// Ends an attempt whose `result` is not recorded.
     ///
-    /// The handler may have started from effects that had no verdict yet. Without an effect, no condition checks that
-    /// those have committed, so this function waits for their verdicts. If one has failed, the attempt conflicts.
+    /// The handler may have started from effects that had no verdict yet. Those may fail, and all other streams and views
+    /// lacked them. Without an effect, no condition notices either. So the handler runs again after their verdicts.
     async fn unrecorded(
         &self,
         result: Result<UntypedAnswer, Fault>,
     ) -> Result<Execution, Unanswered> {
-        if !self.reader.confirm_start_state().await {
+        if !self.reader.end_unrecorded().await {
             return Err(self.conflict(Conflict::RAN_AHEAD));
         }
         Ok(Execution::Completed(result?, None))
@@ -200,13 +223,30 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
 
     /// The result of an attempt whose condition at `index` was broken by the effect at the offset `at`.
     fn failed_condition(&self, index: usize, at: Offset) -> Unanswered {
-        match self.subjects.get(index) {
-            None => changed_meanwhile().into(),
-            Some(Subject::Tag(_)) if self.distrusts_views => GuardedViews::incomplete_view().into(),
-            Some(_) => {
-                self.conflict(Conflict::on(&self.subjects, index, at, self.reader.ran_ahead()))
-            }
+        if index >= self.subjects.len() {
+            return changed_meanwhile().into();
         }
+        let mut conflict = Conflict::on(&self.subjects, index, at, self.reader.ran_ahead());
+        if index < self.conditions.len() && self.needs_turn(index) {
+            conflict.contest = Some(Contest { conditions: self.conditions.clone(), failed: index });
+        }
+        conflict.guards.clone_from(&self.guards);
+        self.conflict(conflict)
+    }
+
+    /// False if no conflict makes the command take a turn, so that its conditions need not be kept.
+    fn may_need_turn(&self) -> bool {
+        self.guards.is_some() || self.was_held || self.reader.hold.is_some()
+    }
+
+    /// True if the command runs again in a [turn](crate::command::views::Turn), after its condition at `index` has
+    /// failed. Otherwise it only queues at a stream or a tag.
+    fn needs_turn(&self, index: usize) -> bool {
+        let added = self.guards.as_ref().map_or(0..0, |guards| guards.added.clone());
+        // The handlers in their turns could otherwise come first in each run.
+        let is_overtaken =
+            self.was_held && (!added.is_empty() || self.conflicts >= CONFLICTS_BEFORE_TURN);
+        added.contains(&index) || is_overtaken || self.reader.hold.is_some()
     }
 
     fn conflict(&self, conflict: Conflict) -> Unanswered {

@@ -4,11 +4,14 @@
 //! For example, two commands load the same account and both append to it. The condition of the second effect fails, so
 //! the second command waits in the queue of the account's stream, and then runs its handler again.
 
+use std::sync::Arc;
+
 use catga_core::{Condition, Offset, StreamName, Tag};
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
+use crate::command::views::{Contest, Guards};
 
 /// Why an attempt must be repeated. Usually another effect came first and broke one of its conditions. A `Conflict` is
 /// also made when nothing has failed, and the command merely has to queue behind others for a tag.
@@ -20,11 +23,15 @@ pub(super) struct Conflict {
     /// The tag whose condition has failed, or for which the command has to queue. It waits in this tag's queue first,
     /// and then for `stream`.
     pub(super) tag: Option<Tag>,
+    /// Set if the command runs again in a turn, which replaces the queues of `stream` and `tag`.
+    pub(super) contest: Option<Contest>,
+    /// The guards of the attempt, which name the views that the handler has read.
+    pub(super) guards: Option<Arc<Guards>>,
     /// True if the handler saw the state after an effect that had no verdict yet, or if the attempt would have
     /// overtaken the commands that queue for a tag.
     pub(super) ran_ahead: bool,
-    /// True if the condition is not on a stream. Despite the name, it may be on a tag or on a record, such as a
-    /// person's.
+    /// True if the condition is not on a stream. Despite the name, it may be on a tag, a view or a record, such as
+    /// a person's.
     pub(super) is_on_tag: bool,
     /// True if the handler has sent a command or published an event outside of its `Tx`, which a rerun would repeat.
     pub(super) has_called: bool,
@@ -34,7 +41,7 @@ pub(super) struct Conflict {
 pub(super) enum Subject {
     Stream(StreamName),
     Tag(Tag),
-    /// Any other condition, such as one on the record of a person or of a lease.
+    /// Any other condition, such as one on a view, or on the record of a person or of a lease.
     Record,
 }
 
@@ -53,11 +60,13 @@ impl Subject {
 
 impl Conflict {
     /// The conflict of an attempt that records nothing, as with a transient rejection. Its handler saw the state after
-    /// an effect that had no verdict yet. That effect then did not commit, so the result cannot be trusted.
+    /// an effect that had no verdict yet. So the result cannot be trusted.
     pub(super) const RAN_AHEAD: Self = Self {
         at: Offset::ZERO,
         stream: None,
         tag: None,
+        contest: None,
+        guards: None,
         ran_ahead: true,
         is_on_tag: false,
         has_called: false,
@@ -71,7 +80,7 @@ impl Conflict {
         // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
         let is_on_tag = failed.stream().is_none();
-        Self { at, stream, tag, ran_ahead, is_on_tag, has_called: false }
+        Self { at, stream, tag, contest: None, guards: None, ran_ahead, is_on_tag, has_called: false }
     }
 
     /// Sets [`has_called`](Self::has_called).
@@ -79,10 +88,12 @@ impl Conflict {
         Self { has_called, ..self }
     }
 
-    /// Counts the conflict for its tag or stream. Also raises a finding if the handler has made calls outside of its
+    /// Counts the conflict for its view, tag or stream. Also raises a finding if the handler has made calls outside of its
     /// `Tx`: those calls have taken effect, although the attempt has not.
     pub(super) fn report(&self, node: &NodeContext, handler: &str) {
-        if let Some(tag) = &self.tag {
+        if let Some(view) = self.contest.as_ref().and_then(Contest::view) {
+            HotStreams::conflict(node, Contended::View, &view);
+        } else if let Some(tag) = &self.tag {
             HotStreams::conflict(node, Contended::Tag, &StreamName::from_stored(tag.as_str()));
         } else if let Some(stream) = &self.stream {
             HotStreams::conflict(node, Contended::Stream, stream);

@@ -11,7 +11,7 @@
 //! | attempting | a conflict | queued |
 //! | attempting | the same conflict again, or a conflict after `limits.reruns` reruns | failed |
 //! | attempting | a conflict, and the stream's queue is on another node | failed; the router forwards the command |
-//! | queued | the command is first in the queues of the conflict's tag and stream | catching up |
+//! | queued | the command is first in the queues of the conflict's tag and stream, or of its view | catching up |
 //! | any | a fault | failed |
 
 use std::sync::Arc;
@@ -110,6 +110,7 @@ impl Run<'_> {
         let mut last_conflict: Option<Box<Conflict>> = None;
         let mut is_leader_confirmed = commands.node.peers.is_none();
         let mut conflicts = 0;
+        let mut turn = None;
         // A rerun decodes the payload. If that gives a different command, the handler may run only once.
         let runs_once = with_passwords(|| self.typed.is_lossy(self.payload));
 
@@ -122,8 +123,8 @@ impl Run<'_> {
                     path.metrics.reruns.inc();
                     // The command waits for its turn before it catches up, so that the views include the effect of the
                     // previous command in the queue.
-                    let streams = commands.streams.clone();
-                    Box::pin(StreamReader::after_conflict(streams, self.call.until, conflict)).await
+                    let until = self.call.until;
+                    Box::pin(StreamReader::after_conflict(commands, until, conflict, &mut turn)).await
                 }
             });
             self.catch_up(last_conflict.as_deref()).await?;
@@ -134,7 +135,7 @@ impl Run<'_> {
 
             // This is a statement of its own, so that the attempt is dropped here and releases its streams before the
             // next wait.
-            let attempted = CommandAttempt::begin(self, reader).execute().await;
+            let attempted = CommandAttempt::begin(self, reader, conflicts).execute().await;
             let conflict = match attempted {
                 // This rejection is not recorded, so the log cannot reveal that it came from a deposed leader's stale
                 // state. Have a quorum confirm the leader, and then run the handler once more.
@@ -179,8 +180,7 @@ impl Run<'_> {
     ///
     /// The wait is for the highest of these offsets: what this node has applied, what the leader had applied (on a
     /// follower), the position that the caller has seen, and the effect of the last `conflict`. After a conflict on a
-    /// tag, this also waits for all other views that the handler may read, such as those of the services that it can
-    /// query.
+    /// tag or a view, this also waits for all other views that the handler has read, as by a query of another service.
     async fn catch_up(&self, conflict: Option<&Conflict>) -> Result<(), Fault> {
         let commands = &*self.path.commands;
         let views = &self.path.views;
@@ -193,19 +193,19 @@ impl Run<'_> {
             wanted = wanted.max(Offset(orderer.head.applied));
         }
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
-        let is_on_tag = conflict.is_some_and(|conflict| conflict.is_on_tag);
+        let guards = conflict.filter(|it| it.is_on_tag).and_then(|it| it.guards.as_deref());
         let applied = commands.node.journal.applied();
 
         // Usually everything has caught up already, and then no clock is read.
-        if !is_on_tag && applied.get() >= wanted && views.are_at_after_yield(wanted).await {
+        if guards.is_none() && applied.get() >= wanted && views.are_at_after_yield(wanted).await {
             return Ok(());
         }
 
         let reached = async {
             applied.reach(wanted).await;
             views.reach(wanted).await;
-            if is_on_tag {
-                Box::pin(views.guarded.reach(wanted)).await;
+            if let Some(guards) = guards {
+                Box::pin(guards.views.reach(wanted)).await;
             }
         };
         let longest_wait = commands.node.limits.visible_wait;

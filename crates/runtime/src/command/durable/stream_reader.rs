@@ -21,11 +21,13 @@ use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::conflict::Conflict;
+use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
 use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::streams::tag_turn::TagTurn;
+use crate::command::views::{HoldNumber, Turn};
 
 /// The [`Source`] from which the `Tx` of one attempt reads.
 ///
@@ -38,8 +40,10 @@ pub(super) struct StreamReader {
     /// True if the attempt may start from the state after an effect that has no verdict yet.
     may_run_ahead: bool,
     /// True if the attempt takes permits on this node. It takes none on a follower that would pass the command to the
-    /// leader's queue after a conflict.
+    /// leader's queue after a conflict, and none in a [`Turn`].
     queues_up: bool,
+    /// The hold of the command's turn, if it has one.
+    pub(super) hold: Option<HoldNumber>,
     used: Mutex<UsedStreams>,
 }
 
@@ -65,24 +69,42 @@ impl StreamReader {
             // id, but the leader replaces the attempt id of every effect that a follower sends.
             may_run_ahead: on_conflict.is_none(),
             queues_up: on_conflict != Some(OnConflict::ToLeader),
+            hold: None,
             used: Mutex::default(),
         }
     }
 
     /// Waits for the command's turn in the queues of the `conflict`'s tag and stream, and returns the reader for the
     /// rerun. A rerun starts only from committed effects.
+    ///
+    /// After a failed guard it takes a `turn` instead, which the command keeps for all further reruns.
     pub(super) async fn after_conflict(
-        streams: Arc<Streams>,
+        commands: &Commands,
         until: Duration,
         conflict: &Conflict,
+        turn: &mut Option<Box<Turn>>,
     ) -> Self {
+        let streams = Arc::clone(&commands.streams);
+        if let Some(contest) = &conflict.contest {
+            match turn.as_deref() {
+                Some(kept) => kept.renew(contest),
+                None => *turn = Some(Box::new(Turn::wait(commands, contest, until).await)),
+            }
+            let hold = turn.as_deref().map(Turn::hold);
+            let used = Mutex::default();
+            return Self { streams, until, may_run_ahead: false, queues_up: false, hold, used };
+        }
+
+        // A command in its turn must not wait for a stream, whose next command may wait for that turn.
+        *turn = None;
         let mut used = UsedStreams::default();
         // Every command waits for its tag before its stream, so that commands cannot deadlock.
         if let Some(tag) = &conflict.tag {
             used.tag = TagTurn::wait(&streams, tag, until).await;
         }
         used.permits.extend(streams.wait_for_stream(conflict.stream.as_ref(), until).await);
-        Self { streams, until, may_run_ahead: false, queues_up: true, used: Mutex::new(used) }
+        let used = Mutex::new(used);
+        Self { streams, until, may_run_ahead: false, queues_up: true, hold: None, used }
     }
 
     /// Checks whether a first attempt would overtake the commands that take turns at a tag. If so, returns the index of
@@ -97,6 +119,13 @@ impl StreamReader {
         if self.may_run_ahead { TagTurn::overtaken_by(&self.streams, staged) } else { None }
     }
 
+    /// Tells the commands in the queues of the attempt's streams that it has to wait, so that they stay there.
+    pub(super) fn announce_wait(&self) {
+        for permit in &self.used().permits {
+            self.streams.queues.set_awaits_decision(permit.stream(), true);
+        }
+    }
+
     /// True if the attempt started from undecided effects.
     pub(super) fn ran_ahead(&self) -> bool {
         !self.used().started_from.is_empty()
@@ -105,30 +134,30 @@ impl StreamReader {
     /// Waits for the verdicts on the undecided effects from which the attempt started, and keeps its permits.
     pub(super) async fn wait_for_start_state(&self) {
         let started_from = self.used().started_from.clone();
-        self.have_counted(started_from).await;
+        self.wait_for_verdicts(started_from).await;
     }
 
-    /// Releases the permits, and waits for the verdicts on the undecided effects from which the attempt started.
-    /// Returns true if all have committed, which means that the handler has seen valid state.
-    pub(super) async fn confirm_start_state(&self) -> bool {
+    /// Releases the permits of an attempt without an effect. Returns true if the handler has seen only committed state.
+    /// Otherwise this first waits for the verdicts on the undecided effects from which the attempt started.
+    pub(super) async fn end_unrecorded(&self) -> bool {
         let UsedStreams { permits, started_from, tag } = std::mem::take(&mut *self.used());
         drop(permits);
         drop(tag);
 
-        if Failpoint::UndecidedStateAnswered.is_active() {
+        if started_from.is_empty() || Failpoint::UndecidedStateAnswered.is_active() {
             return true;
         }
-        started_from.is_empty() || Box::pin(self.have_counted(started_from)).await
+        Box::pin(self.wait_for_verdicts(started_from)).await;
+        false
     }
 
-    /// Waits for the verdicts on `effects`, and returns true if all have committed.
-    async fn have_counted(&self, effects: Vec<UndecidedEffect>) -> bool {
+    /// Waits for the verdicts on `effects`, until one of them has not committed.
+    async fn wait_for_verdicts(&self, effects: Vec<UndecidedEffect>) {
         for effect in effects {
             if !self.streams.has_counted(&effect, self.until).await {
-                return false;
+                break;
             }
         }
-        true
     }
 
     /// The streams that `staged` changes and whose permits the attempt holds.

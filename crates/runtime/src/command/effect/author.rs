@@ -5,19 +5,18 @@
 //!
 //! | | a command | a delivery |
 //! |---|---|---|
-//! | a guard relies on an incomplete view | fails if one of its tags was ever used | fails at once |
 //! | the answer | is recorded, and has the size limit of an event | has none |
 //! | the cause of its sends | comes from the job that runs or calls it, if any | comes from the delivered event |
 //! | other commands wait for its tag | joins their queue | does not queue |
 
 use std::time::Duration;
 
-use catga_core::{Fault, Staged, StreamName, Tx, ViewSet};
+use catga_core::{Fault, Staged, StreamName, Tx, TxRead};
 
 use crate::command::Commands;
 use crate::command::sends::SendOrigin;
 use crate::command::sends::names::Replaced;
-use crate::command::views::{Decider, Guard, GuardedViews};
+use crate::command::views::Guards;
 
 /// The facts about one finished run of a command's handler or of a subscriber.
 pub(crate) struct HandlerRun<'a> {
@@ -29,26 +28,16 @@ pub(crate) struct HandlerRun<'a> {
     /// False if a command's handler has returned a rejection or a fault. Always true for a delivery, since a subscriber
     /// that fails gets no effect.
     pub(crate) has_succeeded: bool,
-    /// The views that the handler's service may read, and that its `tx.require` conditions therefore take into account.
-    pub(crate) views: &'a GuardedViews,
-    /// The offset that those views had reached when the run began.
-    pub(crate) guard: Guard,
-    /// The views that the handler has read.
-    pub(crate) read: ViewSet,
-    /// Identifies the run in findings about its use of `tx.require`.
-    pub(crate) decider: Decider,
+    /// What the handler has read outside of its `Tx`.
+    pub(crate) reads: &'a [TxRead],
 }
 
 /// The command or the delivery whose transaction becomes an effect.
 ///
 /// [`from_tx`](super::from_tx) calls the methods in the order in which they are declared.
 pub(crate) trait Author {
-    /// Why the transaction does not become an effect. `from_tx` converts a fault with `not_admitted` if the rule reads
-    /// the journal, and otherwise with `From`.
+    /// Why the transaction does not become an effect.
     type Error: From<Fault>;
-
-    /// The error for a rule that fails while it reads the journal.
-    fn not_admitted(fault: Fault) -> Self::Error;
 
     /// Checks `tx` before the rules that read its sends and guards.
     fn admit_tx(&self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
@@ -57,17 +46,15 @@ pub(crate) trait Author {
     /// loads no such state.
     fn wait_for_start_state(&self) -> impl Future<Output = ()>;
 
+    /// Keeps the guards for the next run after a conflict. Called only if the handler has read outside of its `Tx`.
+    fn note_guards(&mut self, guards: Guards);
+
     /// Reads what the sends of `tx` need from the journal, above all their cause: the event or command that has led to
     /// them.
     fn prepare_sends(&mut self, tx: &Tx) -> impl Future<Output = Result<(), Self::Error>>;
 
     /// Encodes the answer, and returns its size in bytes. A delivery has no answer.
     fn encode_answer(&mut self) -> Result<usize, Self::Error>;
-
-    /// Called if the handler has used `tx.require`, and has read a view that lacks forgotten events.
-    ///
-    /// A command goes on, and fails only if some event has ever had one of the required tags. A delivery fails at once.
-    fn on_incomplete_view(&mut self) -> Result<(), Self::Error>;
 
     /// The error for an answer or an event of `bytes`, which exceeds `limit`.
     fn too_large(&self, bytes: usize, limit: usize) -> Self::Error;

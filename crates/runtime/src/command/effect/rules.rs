@@ -8,6 +8,7 @@ use crate::command::commit::Writes;
 use crate::command::faults::too_late;
 use crate::command::sends::names::{Replaced, check_replaced, give_owners};
 use crate::command::streams::boundaries::check_begun;
+use crate::command::views::guard_reads;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
 /// deadline.
@@ -49,19 +50,12 @@ pub(super) async fn find_replaced(
     check_replaced(node, tx.context(), &sends, run.command).await
 }
 
-/// Tightens the conditions from `tx.require` if needed. Returns true if one of the conditions is on a tag.
-///
-/// Such a condition assumes that the handler's views included all events up to the offset of `run.guard`. If a view
-/// may have lacked some, the effect counts only if no event has ever had one of the required tags.
-#[inline]
-pub(super) fn cover_views(run: &HandlerRun<'_>, staged: &mut Staged) -> Result<bool, Fault> {
-    let requires_tag = run.views.finish(run.guard, run.read, &mut staged.conditions)?;
-    if requires_tag {
-        run.views.check_tags(&run.commands.node, run.decider, run.read, staged);
-    } else if run.read.0 != 0 {
-        run.views.check_states_guarded(&run.commands.node, run.decider, run.read, staged);
-    }
-    Ok(requires_tag)
+/// Adds the conditions for the reads of the handler to `tx`. Returns how many conditions it had before.
+pub(super) async fn add_guards(run: &HandlerRun<'_>, tx: &Tx, author: &mut impl Author) -> usize {
+    let guards = guard_reads(run.commands, tx, run.reads, run.has_succeeded, run.until).await;
+    let own_conditions = guards.added.start;
+    author.note_guards(guards);
+    own_conditions
 }
 
 /// Removes what a rejection does not record. The conditions stay, since the rejection is right only if they hold.

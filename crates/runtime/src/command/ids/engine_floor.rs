@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use catga_core::{AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, Timestamp};
 use catga_engine::{
-    Directive, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
+    Directive, EVENT_CONDITIONS, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
 };
 use catga_journal::Journal;
 
@@ -83,12 +83,7 @@ async fn commit(
     let is_new = is_new(&*node.journal).await;
     let mut writes = secrets.writes().await?;
     writes.append(former_keys::mark(is_new));
-    // A new journal of a single node has no build to roll back to, and no member to wait for.
-    let to = if is_new && node.peers.is_none() {
-        engine.supported
-    } else {
-        OLDEST_WRITTEN_ENGINE_VERSION
-    };
+    let to = if is_new { version_of_new_journal(node) } else { OLDEST_WRITTEN_ENGINE_VERSION };
 
     let id = MessageId::new(session, SEQUENCE);
     let mut effect = Effect::new(id, AttemptId { message: id, term: 0, sequence: 0 });
@@ -108,6 +103,18 @@ async fn commit(
         );
     }
     Ok(())
+}
+
+/// The version with which a new journal begins. It has no build to roll back to.
+///
+/// A new cluster does not wait for the members that have not reported their versions, since the guards of handlers need
+/// [`EVENT_CONDITIONS`] from the first command on.
+fn version_of_new_journal(node: &NodeContext) -> u32 {
+    let supported = node.journal.engine().supported;
+    let Some(peers) = &node.peers else { return supported };
+    let reported = peers.members().into_iter().map(|member| member.engine_version);
+    let reported = reported.filter(|version| *version >= OLDEST_WRITTEN_ENGINE_VERSION);
+    reported.fold(supported.min(EVENT_CONDITIONS), u32::min)
 }
 
 /// True if the journal has the first engine version, and has recorded only the effects that open sessions.

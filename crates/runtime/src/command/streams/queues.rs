@@ -5,7 +5,7 @@
 //! from that state without waiting for the commit. Its own effect then counts only if the previous one does. So several
 //! commands on one stream can share a log entry and a disk sync.
 //!
-//! Commands that have conflicted on a tag use the same kind of queue, with the tag in place of the stream.
+//! Commands that have conflicted on a tag or a view use the same kind of queue, with its name in place of the stream.
 //!
 //! An effect is *undecided* from its proposal until the journal decides whether it counts. Its command *announces* it
 //! in the queues of the streams that it changes.
@@ -48,7 +48,7 @@ const DECISION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(crate) struct StreamQueues {
     by_stream: Mutex<HashMap<StreamName, Queue>>,
-    /// Says for telemetry whether the keys are streams or tags.
+    /// Says for telemetry whether the keys are streams, tags or views.
     subject: Contended,
 }
 
@@ -100,9 +100,9 @@ pub(crate) struct EffectDecision {
 }
 
 impl StreamQueues {
-    /// Creates queues whose keys are tags, for [`TagTurn`](super::tag_turn::TagTurn).
-    pub(crate) fn of_tags() -> Self {
-        Self { subject: Contended::Tag, ..Self::default() }
+    /// Creates queues whose keys name a `subject` other than streams.
+    pub(crate) fn of(subject: Contended) -> Self {
+        Self { subject, ..Self::default() }
     }
 
     /// Waits for the permit of `stream`; `None` if the queue [stalls](STALL_TIMEOUT).

@@ -1,106 +1,108 @@
-//! Describes all projections and tables of a node, as far as the guards (the conditions of `Tx::require`) need to know
-//! them.
+//! Describes the projections, tables and indexes of a node, as far as the guards need to know them.
 //!
-//! The views are numbered in the order in which the builder adds them. A view's number selects its bit in a
-//! [`ViewSet`]. Such a set tracks which views a handler has read.
+//! The builder adds the views while it constructs the services. Each read names its view by a [`ViewId`].
 
 use std::fmt::Debug;
+use std::mem::take;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{NewEvent, Offset, Tag, ViewSet};
+use catga_core::{Offset, ViewId, ViewSet};
 use catga_journal::Watermark;
-use parking_lot::Mutex;
 
-use super::claims::Claims;
-use super::tags::DeclaredTags;
-use super::void_guards::VoidGuards;
+use super::{DeclaredEvents, Views};
 
-/// The highest bit that stands for views. All views numbered 62 or higher share it. The bit above it is
-/// [`ViewSet::STOPPED`].
-const LAST_BIT: usize = 62;
+/// The number of nodes that this process has built.
+static NODES: AtomicU32 = AtomicU32::new(0);
 
-/// The views of a node. All services share one `AllViews`.
-#[derive(Clone, Debug, Default)]
-pub(super) struct AllViews {
-    /// How far each view has folded, by the number of the view.
-    pub(super) numbered: Vec<Arc<Watermark>>,
-    pub(super) tables: Vec<TableGaps>,
-    pub(super) has_deferred_table: bool,
-    /// The view that stands for the `States` of each aggregate, with the name of the aggregate.
-    pub(super) states: Vec<(ViewSet, &'static str)>,
-    pub(super) completeness: Vec<Completeness>,
-    /// The tags of each view, and those of each declared aggregate.
-    pub(super) tags: Vec<TagSource>,
-    pub(super) void_guards: Arc<Mutex<VoidGuards>>,
-    pub(super) claims: Arc<Mutex<Claims>>,
+/// The views of a node.
+#[derive(Debug)]
+pub(crate) struct AllViews {
+    /// Tells the reads of this node from those of another node in the same process.
+    pub(super) node: u32,
+    /// The views, by their numbers.
+    pub(super) views: Vec<KnownView>,
+    /// The events of each declared aggregate.
+    pub(super) aggregates: Vec<DeclaredEvents>,
+    /// True if a service reads a deferred table or `States`, for which commands do not wait.
+    pub(crate) has_deferred: bool,
+    /// How far each view of the service under construction has folded.
+    of_service: Vec<Arc<Watermark>>,
 }
 
-/// A table, and the effects that are missing from its rows.
-#[derive(Clone, Debug)]
-pub(super) struct TableGaps {
-    pub(super) table: ViewSet,
-    pub(super) gaps: Arc<dyn Gaps>,
+/// A projection, a table, or the indexes of an aggregate.
+#[derive(Debug)]
+pub(crate) struct KnownView {
+    pub(crate) name: Arc<str>,
+    pub(crate) events: DeclaredEvents,
+    /// How far it has folded. `None` if each read first waits for the view to catch up.
+    pub(crate) folded: Option<Arc<Watermark>>,
+    /// Set to an explanation once the view is known to lack events that the journal has forgotten.
+    pub(crate) lacks: Arc<OnceLock<String>>,
+    /// `None` unless it is a table.
+    pub(crate) gaps: Option<Arc<dyn Gaps>>,
 }
 
-/// Tells whether a view is incomplete, which means that it lacks events that the journal has forgotten.
-#[derive(Clone, Debug)]
-pub(super) struct Completeness {
-    pub(super) view: ViewSet,
-    /// Set to an explanation once the view is known to be incomplete.
-    pub(super) lacks: Arc<OnceLock<String>>,
-}
-
-/// The tags that the events of one view or one aggregate declare.
-#[derive(Clone, Debug)]
-pub(super) struct TagSource {
-    /// `None` for an aggregate, whose tags count for all services.
-    pub(super) view: Option<ViewSet>,
-    pub(super) tags: DeclaredTags,
-}
-
-/// The gaps of a table: the effects that it could not store, and has skipped and set aside as dead letters.
-///
-/// The table's offset has moved past these effects. So `Tx::require`, which looks only at the events after that offset,
-/// would not notice that the table lacks them.
+/// The gaps of a table: the effects that it could not store. Its offset has moved past them.
 pub(crate) trait Gaps: Debug + Send + Sync {
-    /// True if one of the missing effects has an event with `tag`.
-    fn lacks(&self, tag: &Tag) -> bool;
-
     /// True if one of the missing effects is at or before `offset`.
     fn has_any_upto(&self, offset: Offset) -> bool;
+}
 
-    /// No gap has been closed after this offset. A gap is closed when its effect is stored after all, or is discarded.
-    fn filled_at(&self) -> Offset;
+impl Default for AllViews {
+    fn default() -> Self {
+        Self {
+            node: NODES.fetch_add(1, Ordering::Relaxed),
+            views: Vec::new(),
+            aggregates: Vec::new(),
+            has_deferred: false,
+            of_service: Vec::new(),
+        }
+    }
 }
 
 impl AllViews {
-    /// True if one of the `read` views may fold `event`, or if no view was read.
-    pub(super) fn folds(&self, read: ViewSet, event: &NewEvent) -> bool {
-        read.0 == 0 || self.folds_named(read, &event.name)
+    /// Adds `view`, unless an earlier service has it too. A table that is also read as a deferred one has two ids.
+    pub(crate) fn add(&mut self, view: KnownView) -> ViewId {
+        let is_same = |known: &KnownView| {
+            known.name == view.name && known.folded.is_some() == view.folded.is_some()
+        };
+        let number = self.views.iter().position(is_same).unwrap_or(self.views.len());
+        if number == self.views.len() {
+            self.views.push(view);
+        }
+        ViewId { node: self.node, number }
     }
 
-    /// True if one of the `read` views may fold the events that have the name `event`.
-    pub(super) fn folds_named(&self, read: ViewSet, event: &str) -> bool {
-        self.tags.iter().any(|source| {
-            let is_read = source.view.is_some_and(|view| overlaps(view, read));
-            is_read && source.tags.may_fold(event)
-        })
+    /// Notes the events of a declared aggregate, whose tags a handler may require.
+    pub(crate) fn add_aggregate(&mut self, events: DeclaredEvents) {
+        self.aggregates.push(events);
     }
 
-    /// True if one of the `read` views lacks forgotten events.
-    pub(super) fn is_incomplete(&self, read: ViewSet) -> bool {
-        let mut views = self.completeness.iter();
-        views.any(|Completeness { view, lacks }| overlaps(*view, read) && lacks.get().is_some())
+    /// Makes the commands of the service under construction wait for the view that has folded up to `folded`.
+    pub(crate) fn wait_for(&mut self, folded: &Arc<Watermark>) {
+        if !self.of_service.iter().any(|known| Arc::ptr_eq(known, folded)) {
+            self.of_service.push(Arc::clone(folded));
+        }
     }
-}
 
-/// The bit in a [`ViewSet`] that stands for the view with this `number`.
-pub(super) fn bit(number: usize) -> u64 {
-    1 << number.min(LAST_BIT)
-}
+    /// Completes the service under construction, and returns its views. Later calls describe the next service.
+    pub(crate) fn take_views(&mut self) -> Views {
+        Views::new(take(&mut self.of_service))
+    }
 
-/// True if the two sets have a view in common.
-#[inline]
-pub(super) fn overlaps(left: ViewSet, right: ViewSet) -> bool {
-    left.0 & right.0 != 0
+    /// The views that lack an effect up to `offset`. The result always includes [`ViewSet::STOPPED`].
+    pub(crate) fn behind(&self, offset: Offset) -> ViewSet {
+        let mut behind = ViewSet::STOPPED;
+        for (number, view) in self.views.iter().enumerate() {
+            // A table notes a gap before its offset passes that gap, so this order cannot miss one.
+            let is_behind = view.folded.as_ref().is_some_and(|folded| folded.get() < offset)
+                || view.gaps.as_ref().is_some_and(|gaps| gaps.has_any_upto(offset));
+            if is_behind {
+                let id = ViewId { node: self.node, number };
+                behind.0 |= id.set().0;
+            }
+        }
+        behind
+    }
 }

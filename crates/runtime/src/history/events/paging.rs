@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent, TxReads};
 use catga_journal::{EventScan, PAGE_BYTES, Search};
 
 use super::{EventPage, Events};
@@ -42,6 +42,9 @@ impl Events {
             tenants.admit_listing(&self.scope)?;
         }
         let limit = limit.clamp(1, PAGE_EVENTS);
+        if TxReads::are_collected() {
+            Box::pin(self.guard()).await?;
+        }
 
         let mut range = self.range()?;
         if self.is_back && self.before.is_some_and(|before| before.offset_upto() > range.upto) {

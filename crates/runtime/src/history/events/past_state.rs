@@ -9,16 +9,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
-    RecordedEvent, StreamName, Timestamp, panic_message,
+    Aggregate, Boundary, CallSite, Condition, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
+    RecordedEvent, StreamName, Timestamp, TxReads, panic_message,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 
-use crate::FindingCode;
 use crate::base::context::check_incarnation;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
+use crate::command::views::note_condition;
 
 /// The number of events per read.
 const PAGE: usize = 1000;
@@ -49,8 +49,8 @@ type Fold<'a> = dyn FnMut(&RecordedEvent) -> Result<(), FoldError> + Send + 'a;
 
 /// A point in the history of an aggregate.
 ///
-/// A handler with a `Tx` that reads `At::Latest` raises the health warning `state-unguarded`, since the read adds no
-/// condition. If its decision needs none, write `At::Position(node.position())`.
+/// In a handler with a `Tx`, a read adds the condition of `tx.load` if a new event could change its result, as with
+/// `At::Latest`. If the decision needs no guard, write `At::Position(node.position())`.
 ///
 /// # Example
 /// ```
@@ -210,9 +210,6 @@ impl StreamHistory {
         let node = &commands.node;
         let journal = &*node.journal;
         node.copied.check_shard(stream)?;
-        if at == At::Latest && caller_has_tx() {
-            self.report_unguarded();
-        }
 
         let applied = journal.applied().get();
         if let At::Position(position) = at {
@@ -227,7 +224,11 @@ impl StreamHistory {
         }
 
         let last_page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
-        let Some(newest) = last_page.events.into_iter().next() else {
+        let newest = last_page.events.into_iter().next();
+        if TxReads::are_collected() {
+            self.guard(at, newest.as_ref().map(|event| &event.meta));
+        }
+        let Some(newest) = newest else {
             return Err(StateError::NoStream { stream: stream.clone() });
         };
         commands.streams.tenants.admit_read(stream, &self.scope).await?;
@@ -241,20 +242,19 @@ impl StreamHistory {
         Ok(last)
     }
 
-    /// Warns that code with a `Tx` has read the latest state, which adds no condition to its effect. A decision based
-    /// on that state is therefore committed even if the stream has changed meanwhile.
-    ///
-    /// The read cannot simply add such a condition. That would cause conflicts in handlers that have never had any, and
-    /// in handlers that change the same stream through a nested command.
-    fn report_unguarded(&self) {
-        let category = self.stream.category();
-        let message = format!(
-            "a handler or a subscriber with a `Tx` has read the latest state of a `{category}` by `node.state`, \
-             which adds no condition, so two commands can decide from one state; use `tx.load`, or \
-             `At::Position(node.position())` if the decision needs no guard"
-        );
-        let finding = FindingCode::StateUnguarded.finding(message).with("category", category);
-        self.node.commands().node.findings.warn(finding);
+    /// Adds a condition on the stream to the current transaction, unless the point `at` is in the past. `newest` is the
+    /// last event of the stream.
+    fn guard(&self, at: At, newest: Option<&EventMeta>) {
+        let version = newest.map_or(0, |newest| newest.version);
+        let can_change = match at {
+            At::Position(_) => false,
+            At::Version(wanted) => wanted > version,
+            At::Time(_) | At::Latest => newest.is_none_or(|newest| at.includes(newest)),
+        };
+        if can_change {
+            let stream = self.stream.clone();
+            note_condition(self.node.commands(), Condition::StreamAt { stream, version });
+        }
     }
 }
 

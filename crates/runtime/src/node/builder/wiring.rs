@@ -10,8 +10,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Contract, ContractList, IndexName, Message, Offset, Projection, Table, TableBackend,
-    TableProjection, TypeMap, View, ViewCell, ViewSet,
+    Aggregate, Contract, ContractList, IndexName, Message, Projection, Table, TableBackend,
+    TableProjection, TypeMap, View, ViewCell, ViewId,
 };
 use catga_journal::Watermark;
 
@@ -20,7 +20,7 @@ use crate::base::message_type::MessageType;
 use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, NameCollisions};
-use crate::command::views::{DeclaredTags, ViewReach, Views};
+use crate::command::views::{AllViews, DeclaredEvents, KnownView, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
 use crate::outside::Dependencies;
@@ -91,8 +91,8 @@ pub struct Wiring {
     message_types: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients, and those of [`Builder::requires`](crate::Builder::requires).
     required_contracts: Vec<RequiredContract>,
-    /// Tracks which views each service can read, either directly or by querying other services.
-    pub(crate) views: ViewReach,
+    /// Describes the views for the guards of handlers, and notes those of the service that is being built.
+    pub(crate) views: AllViews,
     /// The node that is being built. It is unset until that node exists, so clients and handles work only from then on.
     pub(crate) node: Late<NodeInner>,
     /// The same node as a trait object, for the modules of the runtime that must not depend on `NodeInner`.
@@ -126,7 +126,7 @@ impl Default for Wiring {
             tenants: TenantRules::default(),
             message_types: BTreeMap::new(),
             required_contracts: Vec::new(),
-            views: ViewReach::default(),
+            views: AllViews::default(),
             node: Late::unset(),
             running: Late::unset(),
             faults: Vec::new(),
@@ -140,8 +140,6 @@ impl Wiring {
     pub fn states<A: Aggregate>(&mut self) -> States<A> {
         self.aggregate::<A>();
         let declared = self.declare_states::<A>();
-        // Each service that has the states needs their view in its guard.
-        self.views.add_view(&declared.folded);
         States::new(self.running.clone(), declared)
     }
 
@@ -152,9 +150,7 @@ impl Wiring {
         }
 
         let mut declared = DeclaredStates::without_indexes::<A>();
-        declared.view = self.views.add_view(&declared.folded);
-        self.views.add_states(declared.view, A::CATEGORY);
-        self.views.add_tags(Some(declared.view), DeclaredTags::of(A::visit_events));
+        self.views.has_deferred = true;
         if let Some(indexing) = A::INDEXING {
             if self.is_view_name_taken(indexing.name) {
                 self.faults.push(StartFault::TwoProjections { name: indexing.name });
@@ -162,6 +158,13 @@ impl Wiring {
             let indexer = Arc::new(Indexer::new::<A>(indexing, self.refold_turn.clone()));
             self.indexers.0.push(indexer.clone());
             declared.indexer = Some(indexer);
+            declared.view = Some(self.views.add(KnownView {
+                name: indexing.name.into(),
+                events: DeclaredEvents::of(&[], A::visit_events),
+                folded: None,
+                lacks: Arc::default(),
+                gaps: None,
+            }));
         }
         self.states.push(declared.clone());
         declared
@@ -173,10 +176,9 @@ impl Wiring {
     /// is answered once the view also holds the events of that command.
     pub fn projection<P: Projection>(&mut self) -> View<P> {
         // Later requests for `P` share the view that the first request has created.
-        if let Some((cell, folded)) =
-            self.shared_views.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>()
-        {
-            return View::over(cell.clone()).noted_as(self.views.add_view(folded));
+        if let Some((view, folded)) = self.shared_views.get::<P, (View<P>, Arc<Watermark>)>() {
+            self.views.wait_for(folded);
+            return view.clone();
         }
 
         if self.is_view_name_taken(P::NAME) {
@@ -191,12 +193,17 @@ impl Wiring {
         let folded = projector.folded.clone();
         let lacks = projector.provenance.lacks.clone();
         self.projectors.push(projector);
-        self.shared_views.insert::<P, _>((cell.clone(), folded.clone()));
 
-        let set = self.views.add_view(&folded);
-        self.views.add_completeness(set, lacks);
-        self.views.add_tags(Some(set), DeclaredTags::of(P::visit_events));
-        View::over(cell).noted_as(set)
+        self.views.wait_for(&folded);
+        let view = View::over(cell).noted_as(self.views.add(KnownView {
+            name: P::NAME.into(),
+            events: DeclaredEvents::of(P::EVENTS, P::visit_events),
+            folded: Some(folded.clone()),
+            lacks,
+            gaps: None,
+        }));
+        self.shared_views.insert::<P, _>((view.clone(), folded));
+        view
     }
 
     /// Returns the table `T`: a projection into SQL.
@@ -206,8 +213,9 @@ impl Wiring {
     pub fn table<T: TableProjection>(&mut self) -> Table<T> {
         let table = self.shared_table::<T>();
         table.demand.make_eager();
-        let set = self.add_table::<T>(&table, &table.folded);
-        Table::over(table).noted_as(set)
+        self.views.wait_for(&table.folded);
+        let id = self.add_table::<T>(&table, Some(table.folded.clone()));
+        Table::over(table).noted_as(id)
     }
 
     /// Returns the table `T` as a deferred table: commands do not wait for it, and its SQL queries wait instead. Use
@@ -218,12 +226,9 @@ impl Wiring {
     /// has applied. The query fails with `position-not-reached` if those events cannot be written.
     pub fn deferred_table<T: TableProjection>(&mut self) -> Table<T> {
         let table = self.shared_table::<T>();
-        // Give commands and their guards a watermark at the maximum offset, so that they never wait for this table.
-        // That is safe, since each read of the table first waits for it to catch up.
-        let always_current = Arc::new(Watermark::new(Offset(u64::MAX)));
-        let set = self.add_table::<T>(&table, &always_current);
-        self.views.add_deferred_table();
-        Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(set)
+        let id = self.add_table::<T>(&table, None);
+        self.views.has_deferred = true;
+        Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(id)
     }
 
     /// Returns the state of the table `T`, which all services share. The first call creates it.
@@ -256,20 +261,19 @@ impl Wiring {
         table
     }
 
-    /// Gives `table` to the service that is being built. That service's commands wait for `folded`, the offset up to
-    /// which the table counts as current.
-    ///
-    /// Returns the `ViewSet` that stands for this table. The caller must pass it to `Table::noted_as`, so that the node
-    /// can tell which handlers have read the table.
+    /// Describes `table` for the guards of handlers. `folded` is `None` for a deferred table.
     fn add_table<T: TableProjection>(
         &mut self,
         table: &Arc<TableState>,
-        folded: &Arc<Watermark>,
-    ) -> ViewSet {
-        let set = self.views.add_table(folded, table.clone());
-        self.views.add_completeness(set, table.provenance.lacks.clone());
-        self.views.add_tags(Some(set), DeclaredTags::of(T::visit_events));
-        set
+        folded: Option<Arc<Watermark>>,
+    ) -> ViewId {
+        self.views.add(KnownView {
+            name: T::NAME.into(),
+            events: DeclaredEvents::of(T::EVENTS, T::visit_events),
+            folded,
+            lacks: table.provenance.lacks.clone(),
+            gaps: Some(table.clone()),
+        })
     }
 
     /// Declares that handlers load the aggregate `A`, so that its events can change in a rolling upgrade.
@@ -297,7 +301,7 @@ impl Wiring {
     pub fn aggregate<A: Aggregate>(&mut self) {
         A::visit_events(&mut self.schemas);
         A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
-        self.views.add_tags(None, DeclaredTags::of(A::visit_events));
+        self.views.add_aggregate(DeclaredEvents::of(&[], A::visit_events));
         self.name_collisions.add_aggregate::<A>();
         // The condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() } {
@@ -320,7 +324,6 @@ impl Wiring {
     /// Returns a client of the contract `C`. It works once the node runs.
     pub fn client<C: Contract>(&mut self) -> Client<C> {
         self.refer_to::<C>();
-        self.views.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
         Client::wired(NodeHandle(self.node.clone()))
     }
 
@@ -342,7 +345,6 @@ impl Wiring {
 
     /// Returns a handle to the node that is being built. It works once the node runs.
     pub fn node_handle(&self) -> NodeHandle {
-        self.views.add_node_handle();
         NodeHandle(self.node.clone())
     }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::{FaultKind, Offset, RecordedEvent};
+use catga_core::{Condition, FaultKind, Offset, RecordedEvent};
 
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
@@ -13,6 +13,7 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::run::{Rerun, Staged, permanent};
 use super::target::{DeliveryError, SubscriptionTarget};
 use crate::base::work_error::WorkError;
+use crate::command::views::{Contest, Guards, Turn};
 use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
 use crate::subscribers::cursors::progress::SubscriberProgress;
 
@@ -62,11 +63,17 @@ impl OwnershipEpoch<'_> {
             let mut next = next.clone();
             next.end_doubts(new_attempts);
 
-            let Some(Staged { writes, tenant, cause, has_tags, rerun: earlier }) = staged else {
+            let Some(Staged { writes, tenant, cause, has_tags, guards, rerun: earlier }) = staged else {
                 // Nothing is staged, so the cursor can be recorded later.
                 recorder.advance(next);
                 break;
             };
+
+            let contest = guards.as_deref().and_then(|guards| contest_of(guards, &writes.conditions));
+            let own_hold = earlier.turn.as_deref().map(Turn::hold);
+            if let Some(held) = commands.committer.holds.wait(&writes.events, own_hold, Duration::MAX) {
+                held.await;
+            }
 
             // Never date the effect before the event that caused it. The event may come from a node whose clock is
             // ahead.
@@ -81,8 +88,9 @@ impl OwnershipEpoch<'_> {
                 }
                 Err(reason) => return Err(reason),
             };
-            match plan_rerun(owner, earlier, conflict, has_tags, retry_began) {
-                Ok(planned) => rerun = planned,
+            let may_have_lagged = has_tags || guards.as_ref().is_some_and(|it| it.read_upto < conflict);
+            match plan_rerun(owner, earlier, conflict, may_have_lagged, retry_began) {
+                Ok(planned) => rerun = Rerun { guards, contest, ..planned },
                 Err(error) => return failed_unless_draining(owner, error),
             }
         }
@@ -114,8 +122,18 @@ fn failed_unless_draining(
     Ok(DeliveryOutcome::Failed(error))
 }
 
+/// What a run with these `guards` and `conditions` needs for a turn after a conflict; `None` if it has no guard.
+fn contest_of(guards: &Guards, conditions: &[Condition]) -> Option<Box<Contest>> {
+    if guards.added.is_empty() {
+        return None;
+    }
+    // The guards on views come last, and fail most often.
+    Some(Box::new(Contest { conditions: conditions.to_vec(), failed: guards.added.end - 1 }))
+}
+
 /// Decides whether the subscriber runs again, after its writes have conflicted with the effect at `conflict`. `earlier`
-/// describes the attempt's previous conflicts.
+/// describes the attempt's previous conflicts. `may_have_lagged` is true if the run may have read a view without that
+/// effect.
 ///
 /// # Errors
 /// If another run would conflict in the same way, or if the attempt has used up `limits.reruns`.
@@ -123,12 +141,12 @@ fn plan_rerun(
     owner: &Owner,
     earlier: Rerun,
     conflict: Offset,
-    has_tags: bool,
+    may_have_lagged: bool,
     retry_began: Option<Duration>,
 ) -> Result<Rerun, DeliveryError> {
     // The same effect has caused two conflicts in a row, although this run could see that effect. So the cause is not
     // stale data: the subscriber tries to create a stream that already exists.
-    if earlier.last_conflict == Some(conflict) && !has_tags {
+    if earlier.last_conflict == Some(conflict) && !may_have_lagged {
         return Err(permanent(format!(
             "it emits to a stream that exists since offset {conflict}; load it and decide, or record \
              an event that continues it"
@@ -145,7 +163,7 @@ fn plan_rerun(
     Ok(Rerun {
         conflicts: runs,
         last_conflict: Some(conflict),
-        had_tags: has_tags,
         blocking_since: blocking_since.or_else(|| Some(owner.host().now())),
+        ..earlier
     })
 }

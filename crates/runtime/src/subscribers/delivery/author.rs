@@ -3,6 +3,8 @@
 //! [`from_tx`](crate::command::effect::from_tx) applies the common rules, and calls an [`Author`] for the rest. A
 //! delivery has no caller to answer.
 
+use std::sync::Arc;
+
 use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
 
 use super::owner::Owner;
@@ -11,7 +13,7 @@ use super::target::DeliveryError;
 use crate::command::effect::Author;
 use crate::command::sends::names::Replaced;
 use crate::command::sends::{Cause, SendOrigin};
-use crate::command::views::GuardedViews;
+use crate::command::views::Guards;
 
 /// The [`Author`] of the effect of one delivery.
 pub(super) struct DeliveryAuthor<'a> {
@@ -25,6 +27,8 @@ pub(super) struct DeliveryAuthor<'a> {
     cause: Option<Cause>,
     /// True if the subscriber itself has staged events. Set by `prepare_sends`.
     has_events: bool,
+    /// `None` if the subscriber has read nothing outside of its `Tx`.
+    pub(super) guards: Option<Arc<Guards>>,
 }
 
 impl<'a> DeliveryAuthor<'a> {
@@ -34,7 +38,7 @@ impl<'a> DeliveryAuthor<'a> {
         context: &'a Context,
         name: &'static str,
     ) -> Self {
-        Self { owner, event, context, name, cause: None, has_events: false }
+        Self { owner, event, context, name, cause: None, has_events: false, guards: None }
     }
 
     /// The cause of the events that the subscriber has staged; `None` if it has staged no event.
@@ -46,10 +50,6 @@ impl<'a> DeliveryAuthor<'a> {
 impl Author for DeliveryAuthor<'_> {
     type Error = DeliveryError;
 
-    fn not_admitted(fault: Fault) -> DeliveryError {
-        fault.into()
-    }
-
     /// Fails if the transaction already has a fault.
     async fn admit_tx(&self, tx: &Tx) -> Result<(), DeliveryError> {
         drop(tx.finish_in_place()?);
@@ -57,6 +57,10 @@ impl Author for DeliveryAuthor<'_> {
     }
 
     async fn wait_for_start_state(&self) {}
+
+    fn note_guards(&mut self, guards: Guards) {
+        self.guards = Some(Arc::new(guards));
+    }
 
     async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), DeliveryError> {
         self.has_events = tx.with_staged(|staged| !staged.events.is_empty());
@@ -72,10 +76,6 @@ impl Author for DeliveryAuthor<'_> {
     /// A delivery has no answer, so the size is 0.
     fn encode_answer(&mut self) -> Result<usize, DeliveryError> {
         Ok(0)
-    }
-
-    fn on_incomplete_view(&mut self) -> Result<(), DeliveryError> {
-        Err(transient(GuardedViews::incomplete_view()))
     }
 
     #[cold]

@@ -9,16 +9,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, ViewSet};
+use catga_core::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, TxReads};
 
 use super::author::DeliveryAuthor;
 use super::owner::Owner;
 use super::target::{DeliveryError, DeliveryTarget};
 use crate::base::work_error::WorkError;
+use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::effect::{self, Draft, HandlerRun};
 use crate::command::sends::Cause;
-use crate::command::views::Decider;
+use crate::command::views::{Contest, Guards, Turn};
 use crate::history::events::DELIVERY_WITH_TX;
 
 /// The result of one run of the subscriber. `Ok(None)` is a success with nothing to commit.
@@ -32,23 +33,41 @@ pub(crate) struct Staged {
     /// Says which event has led to the staged events, and is passed on to their subscribers. `None` if no event is
     /// staged.
     pub(super) cause: Option<Cause>,
-    /// True if the subscriber has called `tx.require(tag)`. The commit then conflicts if the views that the subscriber
-    /// has read were missing an event with that tag.
+    /// True if the subscriber has called `tx.require(tag)`.
     pub(super) has_tags: bool,
+    /// `None` if the subscriber has read nothing outside of its `Tx`.
+    pub(super) guards: Option<Arc<Guards>>,
     /// The conflicts before this run.
     pub(super) rerun: Rerun,
 }
 
 /// The conflicts that an attempt has had so far. The default is for its first run.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Rerun {
     pub(super) conflicts: u32,
     /// The offset of the effect with which the previous run conflicted.
     pub(super) last_conflict: Option<Offset>,
-    /// True if the previous run had a condition on a tag.
-    pub(super) had_tags: bool,
+    /// The guards of the previous run.
+    pub(super) guards: Option<Arc<Guards>>,
+    /// The conditions of the previous run, if it had guards. The next run then needs a turn.
+    pub(super) contest: Option<Box<Contest>>,
+    /// The turn of the attempt, which lasts until its effect counts.
+    pub(super) turn: Option<Box<Turn>>,
     /// Since when this attempt's reruns have kept the events of other streams waiting.
     pub(crate) blocking_since: Option<Duration>,
+}
+
+impl Rerun {
+    /// Waits for the turn of the attempt, or keeps it for another run.
+    async fn take_turn(&mut self, commands: &Commands, contest: &Contest) {
+        match &self.turn {
+            Some(kept) => kept.renew(contest),
+            None => {
+                let until = commands.node.host.now().saturating_add(commands.node.limits.deadline);
+                self.turn = Some(Box::new(Turn::wait(commands, contest, until).await));
+            }
+        }
+    }
 }
 
 /// Runs the subscriber once. This changes none of the owner's state, so it may run beside other deliveries.
@@ -83,25 +102,31 @@ async fn handle_with_tx(
     target: &dyn DeliveryTarget,
     event: &RecordedEvent,
     attempt: u32,
-    rerun: Rerun,
+    mut rerun: Rerun,
 ) -> Handled {
     let Owner { subscription, commands, work, .. } = owner;
 
     // After a conflict, also wait until the views include the conflicting effect. Otherwise this run would hit the same
     // conflict.
-    let wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
-    subscription.catch_up(commands, work, wanted, rerun.had_tags).await?;
+    let mut wanted = event.meta.position.offset.max(rerun.last_conflict.unwrap_or_default());
+    if let Some(contest) = rerun.contest.take() {
+        Box::pin(rerun.take_turn(commands, &contest)).await;
+        // The earlier turns have recorded events too.
+        wanted = wanted.max(commands.node.journal.applied().get());
+    }
+    subscription.catch_up(commands, work, wanted, rerun.guards.as_deref()).await?;
 
     let id_key = commands.secrets.for_delivery(event.meta.position.offset).await?;
     let id_check = commands.node.ids_of_delivery(event.meta.position.offset).await?;
-    let guard = subscription.views.guarded.begin(commands.node.journal.applied().get());
+    let applied = commands.node.journal.applied().get();
+    let views = subscription.views.slowest(applied);
     let source: Arc<dyn Source> = commands.streams.clone();
     // Give the `Tx` the subscriber name and the journal incarnation that the event's first attempt had. It derives its
     // ids from them, so the ids stay the same after a rename or a restore.
     let mut original = event.meta.clone();
     let origin = owner.origin(event);
     original.position.incarnation = origin.incarnation;
-    let mut tx = Tx::for_delivery(origin.name, &original, guard.offset, source)
+    let mut tx = Tx::for_delivery(origin.name, &original, views, source)
         .with_id_key(id_key)
         .with_id_check(id_check);
 
@@ -111,7 +136,7 @@ async fn handle_with_tx(
     let current =
         if commands.node.has_tenants() { CurrentCall::nested() } else { CurrentCall::NONE };
     let delivery = current.scope(delivery);
-    let (delivered, read) = ViewSet::read_by(DELIVERY_WITH_TX.scope((), delivery)).await;
+    let (delivered, reads) = TxReads::of(DELIVERY_WITH_TX.scope((), delivery)).await;
     delivered?;
 
     let context = &event.meta.context();
@@ -120,10 +145,7 @@ async fn handle_with_tx(
         command: None,
         until: None,
         has_succeeded: true,
-        views: &subscription.views.guarded,
-        guard,
-        read,
-        decider: Decider::delivery(subscription.name, event.meta.message_id),
+        reads: reads.as_slice(),
     };
     let mut author = DeliveryAuthor::new(owner, event, context, origin.name);
     let Draft { writes, requires_tag, .. } = effect::from_tx(&tx, &run, &mut author).await?;
@@ -136,14 +158,16 @@ async fn handle_with_tx(
         }
     }
 
-    // A run that writes nothing needs no effect, unless it has required a tag. In that case it may have written nothing
-    // only because a view was lagging. Committing the empty effect checks the tag, and forces a rerun if so.
-    if writes.events.is_empty() && writes.records.is_empty() && !requires_tag {
+    // A run that writes nothing needs no effect, unless a lagging view may be the reason. Committing the empty effect
+    // then checks the conditions, and forces a rerun if so.
+    let guards = author.guards.take();
+    let may_have_lagged = requires_tag || guards.as_ref().is_some_and(|it| it.read_upto < applied);
+    if writes.events.is_empty() && writes.records.is_empty() && !may_have_lagged {
         return Ok(None);
     }
     let cause = author.into_cause_of_events();
     let tenant = tx.context().tenant.clone();
-    Ok(Some(Staged { writes, tenant, cause, has_tags: requires_tag, rerun }))
+    Ok(Some(Staged { writes, tenant, cause, has_tags: requires_tag, guards, rerun }))
 }
 
 /// Classifies the fault of a transaction that cannot be recorded.

@@ -14,6 +14,7 @@ use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::job_span;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
+use crate::command::views::Guards;
 use crate::subscribers::Subscription;
 
 /// An error text is cut to this many characters before it is logged or reported, since it may quote a whole response.
@@ -35,8 +36,7 @@ impl Subscription {
         // Wait until the views that the subscriber reads have folded this event.
         let offset = event.meta.position.offset;
         if !self.views.are_at(offset) {
-            let has_tags = false;
-            Box::pin(self.catch_up(commands, work, offset, has_tags)).await?;
+            Box::pin(self.catch_up(commands, work, offset, None)).await?;
         }
 
         if self.is_paused_by_operator(commands) {
@@ -84,20 +84,20 @@ impl Subscription {
     /// Waits until the views of the subscriber's service have folded the effects up to `wanted`. Fails after
     /// `limits.visible_wait`.
     ///
-    /// `has_tags` is true if the previous run called `tx.require(tag)` and then conflicted. The wait then also includes
-    /// the *guarded* views: all views that such a condition protects, including those of other services.
+    /// `guards` are those of the previous run, if that has conflicted. The wait then also includes the views that this
+    /// run has read, such as those of other services.
     pub(super) async fn catch_up(
         &self,
         commands: &Commands,
         work: &Work,
         wanted: Offset,
-        has_tags: bool,
+        guards: Option<&Guards>,
     ) -> Result<(), DeliveryError> {
         let reached = async {
             commands.node.journal.applied().reach(wanted).await;
             self.views.reach(wanted).await;
-            if has_tags {
-                self.views.guarded.reach(wanted).await;
+            if let Some(guards) = guards {
+                guards.views.reach(wanted).await;
             }
         };
 
@@ -105,8 +105,8 @@ impl Subscription {
         commands.node.deadlines.by(until, reached).await.map_err(|_| {
             let message = format!("the views of its service did not reach offset {wanted} in time");
             let error = WorkError::from(Fault::new(FaultCode::PositionNotReached, message));
-            if has_tags {
-                // Only this rerun needs the guarded views. Fail the event, so that it can be set aside and other events
+            if guards.is_some() {
+                // Only this rerun needs the views that were read. Fail the event, so that it can be set aside and other events
                 // can go on.
                 DeliveryError::Failed(error)
             } else {

@@ -30,6 +30,10 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 /// Each read waits until the indexes have all that this node has applied. It fails with `position-not-reached` while
 /// they are being built, and with `unreadable` if it meets a stream that cannot be folded.
 ///
+/// A handler with a `Tx` runs again if any aggregate of this type gets an event between its read and its commit.
+/// [`Tx::require`](catga_core::Tx::require) narrows that condition, and [`States::unguarded`](super::States::unguarded)
+/// drops it.
+///
 /// # Order
 /// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
 /// - Integers, times, `Uuid` and `bool` ascend, with `false` first.
@@ -223,6 +227,12 @@ impl UntypedList {
             )));
         };
         let caller = self.source.begin_read(&node.commands().node).await?;
+        if let Some(view) = self.source.declared.view
+            && !self.source.is_unguarded
+        {
+            // The reader waits until the indexes have all that the node has applied.
+            view.note_read(node.commands().node.journal.applied().get());
+        }
         indexer.reader(node.commands(), &self.selection, &caller).await
     }
 }

@@ -12,10 +12,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Offset, Position, StreamName, Tag, Timestamp};
+use catga_core::{Offset, Position, StreamName, Timestamp};
 use prost::Message;
 
-use super::held_effect::{HeldEffect, tag_hash};
+use super::held_effect::HeldEffect;
 use crate::base::dead_letter::DeadLetter;
 use crate::{Finding, FindingCode};
 
@@ -24,8 +24,6 @@ use crate::{Finding, FindingCode};
 pub(super) struct DeadLetters {
     /// The offset at which the list last changed.
     pub(super) changed_at: u64,
-    /// The offset at which the base was last rewritten. No effect has left the list since then.
-    pub(super) base_changed_at: u64,
     /// How many of `effects` are in the base. The others are in the tail.
     base_len: usize,
     /// The entries of the list, oldest first. The fields below summarize them.
@@ -98,7 +96,6 @@ impl DeadLetters {
     pub(super) fn join(base: StoredPart, tail: StoredPart) -> Self {
         let mut joined = Self {
             changed_at: base.changed_at.max(tail.changed_at),
-            base_changed_at: base.changed_at,
             base_len: base.effects.len(),
             ..Self::default()
         };
@@ -133,7 +130,6 @@ impl DeadLetters {
 
         self.changed_at = change.at;
         if rewritten == PartKind::Base {
-            self.base_changed_at = change.at;
             self.base_len = self.effects.len();
         }
     }
@@ -176,11 +172,6 @@ impl DeadLetters {
     /// True if a held effect is on `stream`, so that later effects on the stream must be parked.
     pub(super) fn has_stream(&self, stream: &str) -> bool {
         self.streams.contains(stream)
-    }
-
-    /// True if a listed effect has an event with `tag`.
-    pub(super) fn has_tag(&self, tag: &Tag) -> bool {
-        self.has_tag_hash(tag_hash(tag))
     }
 
     pub(super) fn has_tag_hash(&self, hash: u64) -> bool {

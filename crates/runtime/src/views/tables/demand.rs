@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, Quarantined, ReadTable, RowSet, TableFuture, TableQuery};
+use catga_core::{Fault, Offset, Quarantined, ReadTable, RowSet, TableFuture, TableQuery, ViewId};
 use catga_host::timeout;
 use catga_journal::Watermark;
 
@@ -91,23 +91,42 @@ impl Demand {
     }
 }
 
+impl DeferredReader {
+    /// Waits until the table has folded all effects that the node has applied.
+    async fn catch_up(&self) -> Result<(), Fault> {
+        let table = &self.table;
+        let node = self.node.get()?.commands().node.clone();
+        // Do not wait for a stopped table, which cannot catch up. A query on a stopped table gets this far only if its
+        // caller has used `even_if_stopped`.
+        if table.stopped().is_none() {
+            let catch_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
+            let outcome = timeout(&*node.host, node.limits.deadline, catch_up).await;
+            let has_caught_up = outcome.unwrap_or(false);
+            if !has_caught_up {
+                let name = table.definition.name;
+                return Err(not_reached(&format!("its newest events in table `{name}`")));
+            }
+        }
+        Ok(())
+    }
+}
+
 impl ReadTable for DeferredReader {
     fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>> {
         Box::pin(async move {
-            let table = &self.table;
-            let node = self.node.get()?.commands().node.clone();
-            // Do not wait for a stopped table, which cannot catch up. A query on a stopped table gets this far only if
-            // its caller has used `even_if_stopped`.
-            if table.stopped().is_none() {
-                let catch_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
-                let outcome = timeout(&*node.host, node.limits.deadline, catch_up).await;
-                let has_caught_up = outcome.unwrap_or(false);
-                if !has_caught_up {
-                    let name = table.definition.name;
-                    return Err(not_reached(&format!("its newest events in table `{name}`")));
-                }
-            }
-            table.query(query).await
+            self.catch_up().await?;
+            self.table.query(query).await
+        })
+    }
+
+    fn guarded_query(
+        &self,
+        query: TableQuery,
+        view: ViewId,
+    ) -> TableFuture<'_, Result<RowSet, Fault>> {
+        Box::pin(async move {
+            self.catch_up().await?;
+            self.table.guarded_query(query, view).await
         })
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use catga_core::{
     Fault, FaultCode, FoldError, Offset, Quarantined, ReadTable, RecordedEvent, RowSet, Rows,
-    TableFuture, TableProjection, TableQuery, Tag,
+    TableFuture, TableProjection, TableQuery, ViewId,
 };
 use catga_journal::{Journal, Watermark};
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ use super::queries::Queries;
 use super::stop::Stop;
 use super::varying_sql::VaryingSql;
 use crate::command::admission::TableGate;
-use crate::command::views::Gaps;
+use crate::command::views::{Gaps, incomplete_view};
 use crate::views::provenance::Provenance;
 use crate::{Finding, FindingCode};
 
@@ -197,30 +197,32 @@ impl ReadTable for TableState {
         })
     }
 
+    fn guarded_query(
+        &self,
+        query: TableQuery,
+        view: ViewId,
+    ) -> TableFuture<'_, Result<RowSet, Fault>> {
+        // The table notes a dead letter before its offset passes it, so this order cannot miss one.
+        let folded = self.folded.get();
+        if self.stopped.get().is_some() || self.has_any_upto(Offset(u64::MAX)) {
+            return Box::pin(std::future::ready(Err(incomplete_view(self.definition.name))));
+        }
+        view.note_read(folded);
+        self.query(query)
+    }
+
     fn stopped(&self) -> Option<&Quarantined> {
         self.stopped.get()
     }
 
     fn has_dead_letters(&self) -> bool {
-        // Despite its name, this method must return true only if the rows lack effects whose tags are unknown. Missing
-        // effects with known tags are reported by `Gaps::lacks`.
         self.dead_letters.lock().has_unknown_tags
     }
 }
 
 impl Gaps for TableState {
-    fn lacks(&self, tag: &Tag) -> bool {
-        self.dead_letters.lock().has_tag(tag)
-    }
-
     fn has_any_upto(&self, offset: Offset) -> bool {
         self.dead_letters.lock().complete_upto().is_some_and(|complete| complete < offset)
-    }
-
-    fn filled_at(&self) -> Offset {
-        // A gap is closed when its effect leaves the list of dead letters. The list is stored as a base and a tail, and
-        // a removal always rewrites the base. So no gap has been closed since the base last changed.
-        Offset(self.dead_letters.lock().base_changed_at)
     }
 }
 

@@ -4,6 +4,8 @@
 //! The author checks that older nodes can read the events, finds the *cause* (the event or command that has led to this
 //! call), encodes the answer, and checks the queues of streams and tags.
 
+use std::sync::Arc;
+
 use catga_core::{Failure, Fault, FaultCode, Offset, Staged, StreamName, Tx};
 use catga_engine::RecordedAnswer;
 
@@ -16,6 +18,7 @@ use crate::command::effect::Author;
 use crate::command::sends::ids::{OF_MESSAGE, check_unused};
 use crate::command::sends::names::Replaced;
 use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
+use crate::command::views::Guards;
 
 /// An attempt from the return of its handler to the proposal of its effect.
 pub(super) struct CommandAuthor<'t, 'r, 'a> {
@@ -33,7 +36,7 @@ pub(super) struct CommandAuthor<'t, 'r, 'a> {
 
 /// Why an attempt has proposed no effect.
 pub(super) enum Unproposed {
-    /// The `ReleaseGate` has refused the transaction, or a check that reads the journal has failed.
+    /// The `ReleaseGate` has refused the transaction, or the journal could not say what its sends need.
     NotAdmitted(Fault),
     /// The handler's answer is of a kind that is not recorded.
     UnrecordedAnswer,
@@ -58,10 +61,6 @@ impl<'t, 'r, 'a> CommandAuthor<'t, 'r, 'a> {
 impl Author for CommandAuthor<'_, '_, '_> {
     type Error = Unproposed;
 
-    fn not_admitted(fault: Fault) -> Unproposed {
-        Unproposed::NotAdmitted(fault)
-    }
-
     /// Waits at the `ReleaseGate`, which holds back events that a node of an older release cannot read.
     async fn admit_tx(&self, tx: &Tx) -> Result<(), Unproposed> {
         let run = &*self.attempt.run;
@@ -71,6 +70,10 @@ impl Author for CommandAuthor<'_, '_, '_> {
 
     async fn wait_for_start_state(&self) {
         self.attempt.reader.wait_for_start_state().await;
+    }
+
+    fn note_guards(&mut self, guards: Guards) {
+        self.attempt.guards = Some(Arc::new(guards));
     }
 
     async fn prepare_sends(&mut self, tx: &Tx) -> Result<(), Unproposed> {
@@ -125,11 +128,6 @@ impl Author for CommandAuthor<'_, '_, '_> {
         Ok(self.recorded.bytes().len())
     }
 
-    fn on_incomplete_view(&mut self) -> Result<(), Unproposed> {
-        self.attempt.distrusts_views = true;
-        Ok(())
-    }
-
     #[cold]
     fn too_large(&self, bytes: usize, limit: usize) -> Unproposed {
         let message = format!(
@@ -157,6 +155,9 @@ impl Author for CommandAuthor<'_, '_, '_> {
         let of_conditions = staged.conditions.iter().map(Subject::of);
         let of_appended = appended.iter().cloned().map(Subject::Stream);
         attempt.subjects.extend(of_conditions.chain(of_appended));
+        if attempt.may_need_turn() {
+            attempt.conditions.clone_from(&staged.conditions);
+        }
 
         if requires_tag && let Some(index) = attempt.reader.must_queue(staged) {
             let is_before_its_turn = true;
