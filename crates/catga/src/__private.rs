@@ -1,7 +1,8 @@
 //! The undocumented items that generated code needs. They may change in any release.
 
 pub use catga_core::{
-    Checkpointed, DebugDigest, DebugOf, DeclaredContract, EqualityOf, IndexMethod, Indexing,
-    KeyKind, KindOf, NotAKey, NotDebug, NotPartialEq, RequestVisitor, ReturnedError, StoredState,
-    Streaming, check_command_shapes, check_folded_names, check_shapes, count_names, join_names,
+    Checkpointed, DebugDigest, DebugOf, DeclaredContract, EqualityOf, IndexCheck, IndexMethod,
+    Indexing, KeyKind, KindOf, Loss, NotAKey, NotDebug, NotPartialEq, RequestVisitor,
+    ReturnedError, StoredState, Streaming, check_command_shapes, check_folded_names, check_shapes,
+    count_names, join_names,
 };

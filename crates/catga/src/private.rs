@@ -49,9 +49,9 @@ impl<T> From<T> for Private<T> {
     }
 }
 
-impl<T> fmt::Debug for Private<T> {
+impl<T: Serialize> fmt::Debug for Private<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("•••")
+        catga_core::debug_redacted("•••", &self.0, f)
     }
 }
 

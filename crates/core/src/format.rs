@@ -5,6 +5,7 @@ mod alike_variants;
 mod debug_digest;
 mod digest;
 pub(crate) mod encoded;
+mod loss;
 pub(crate) mod read_back;
 mod reread;
 pub(crate) mod skipped_fields;
@@ -16,12 +17,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::alike_variants::AlikeVariants;
-pub use self::debug_digest::{DebugDigest, DebugOf, NotDebug};
+pub use self::debug_digest::{DebugDigest, DebugOf, NotDebug, debug_redacted};
 use self::digest::Digest;
 pub use self::encoded::encoded;
+pub use self::loss::Loss;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
-pub use self::skipped_fields::CONVERTED_ONE_WAY;
 pub use self::value_hash::has_unordered_data;
 use crate::{Decryption, payload_hash};
 

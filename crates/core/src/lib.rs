@@ -62,8 +62,8 @@ pub use event::{
 pub use fault::ErrorChain;
 pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
-    AlikeVariants, CONVERTED_ONE_WAY, DebugDigest, DebugOf, DecodeError, EncodeError, Format,
-    NotDebug, ReadBack, ReadBackError, Reread, Wire, encoded, has_unordered_data, read_back,
+    AlikeVariants, DebugDigest, DebugOf, DecodeError, EncodeError, Format, Loss, NotDebug,
+    ReadBack, ReadBackError, Reread, Wire, debug_redacted, encoded, has_unordered_data, read_back,
     read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
@@ -118,10 +118,10 @@ pub use tenant::{
     check_owner, check_tenant_name, needs_owner, needs_tenant, owned_name, person_needs_tenant,
     split_owner,
 };
-#[doc(hidden)]
-pub use tx::read_state;
 pub use tx::{
     AggregateSlice, AggregateState, AggregateType, Due, IndexName, Loaded, Opened, SendOptions,
     SendPolicy, Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx,
     new_event,
 };
+#[doc(hidden)]
+pub use tx::{IndexCheck, read_state};

@@ -155,6 +155,10 @@ pub trait Event: Message {
     #[doc(hidden)]
     const PAST_FIELDS: &'static [&'static [&'static str]] = &[];
 
+    /// Some if the aggregate of its stream has indexes.
+    #[doc(hidden)]
+    const INDEX_CHECK: Option<crate::IndexCheck> = None;
+
     /// The upcaster for events that were recorded as `name` with the version `schema`; none if that is not a past
     /// schema of this event.
     fn past(name: &str, schema: u32) -> Option<ReadPast<Self>> {

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 pub use self::streaming::{StreamFormat, Streaming};
 pub use self::view::{Quarantined, View, ViewCell};
 use crate::format::read_back::write_readable;
-use crate::format::skipped_fields::struct_with_skipped_field;
-use crate::{DecodeError, EncodeError, EventVisitor, FoldError, Format, RecordedEvent};
+use crate::format::skipped_fields::loss_in;
+use crate::{DecodeError, EncodeError, EventVisitor, FoldError, Format, Loss, RecordedEvent};
 
 /// A read model: a fold over the events of all streams, on every node.
 ///
@@ -32,15 +32,16 @@ use crate::{DecodeError, EncodeError, EventVisitor, FoldError, Format, RecordedE
 /// as a whole.
 ///
 /// # States that serde changes
-/// A projection is rebuilt at each start if its checkpoint may differ from its state. That happens if the state has:
+/// A node writes a checkpoint only if it reads the same state back. Otherwise it has the health warning
+/// `checkpoint-failing`, each start folds the events again, and they are not forgotten. That happens if the state has:
 ///
 /// - a field with `#[serde(skip)]` or `skip_serializing`. Compute such a field with `#[serde(from = "…")]` instead;
 /// - a value with `serialize_with` and no `deserialize_with`;
 /// - an `untagged` enum whose variants are written alike, such as `Cents(u32)` and `Points(u32)`;
-/// - another `Debug` output after it is read back.
+/// - another `Debug` output after it is read back;
+/// - no `Debug`, unless the fields that serde stores fill each of its structs without padding.
 ///
-/// Without `Debug`, the node may miss a skipped or converted field. Once events are forgotten, it may miss a new field
-/// even with `Debug`.
+/// Once events are forgotten, the node may miss that a release has added a small field.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a projection",
     note = "put `#[projection(name = \"…\", version = 1)]` on the impl block with its event methods"
@@ -59,7 +60,7 @@ pub trait Projection: Default + Send + Sync + 'static {
     /// The id of a finding `view-unproven` that a programmer has checked and accepts.
     const ACCEPT: &'static str = "";
     /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
-    /// Otherwise a node reports it as incomplete once it has missed such an event.
+    /// Otherwise its reads fail once it has missed such an event.
     const NEEDS_FORGOTTEN: bool = true;
     /// The [digest](Format::digest) of a saved state, by which a node notices another `Default`. None if unknown.
     const STATE_DIGEST: Option<fn(&[u8]) -> u64> = None;
@@ -100,9 +101,9 @@ pub trait Projection: Default + Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Names a struct of the state in `bytes` that has a field which [`save`](Self::save) omits. A node then folds all
-    /// events instead of using the checkpoint. A path with `::` names a type whose variant is omitted.
-    fn unsaved_struct(bytes: &[u8]) -> Option<&'static str> {
+    /// What the state in `bytes` may have lost, as far as its layout shows.
+    #[doc(hidden)]
+    fn loss_in(bytes: &[u8]) -> Option<Loss> {
         let _ = bytes;
         None
     }
@@ -137,8 +138,8 @@ pub trait Checkpointed: Sized {
     /// When the bytes cannot be decoded.
     fn restore_as<F: Format>(bytes: &[u8]) -> Result<Self, DecodeError>;
 
-    /// Names a struct of the state in `bytes` that has a field which the bytes lack, as with `#[serde(skip)]`.
-    fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
+    /// What the state in `bytes` may have lost, such as a field with `#[serde(skip)]`.
+    fn loss_as<F: Format>(bytes: &[u8]) -> Option<Loss> {
         let _ = bytes;
         None
     }
@@ -165,8 +166,8 @@ impl<T: Serialize + DeserializeOwned> Checkpointed for T {
         F::decode_stored(bytes)
     }
 
-    fn unsaved_struct_as<F: Format>(bytes: &[u8]) -> Option<&'static str> {
-        struct_with_skipped_field::<F, Self>(bytes)
+    fn loss_as<F: Format>(bytes: &[u8]) -> Option<Loss> {
+        loss_in::<F, Self>(bytes)
     }
 
     fn streaming_as<F: StreamFormat>() -> Option<Streaming<Self>> {

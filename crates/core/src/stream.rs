@@ -25,6 +25,10 @@ pub trait Stream: 'static {
     /// The name of the category, such as `order`.
     const CATEGORY: &'static str;
 
+    /// Some if it is an aggregate with indexes.
+    #[doc(hidden)]
+    const INDEX_CHECK: Option<crate::IndexCheck> = None;
+
     /// Where in its stream the event with this name may be; none if nothing folds it. `Tx::append` and `publish`
     /// refuse any other place.
     fn place_of(event: &str) -> Option<StreamPlace> {

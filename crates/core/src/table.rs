@@ -31,8 +31,7 @@ pub use self::store::{
 };
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
-    CallSite, EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent,
-    ViewSet,
+    EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent, ViewSet,
 };
 
 /// A read model in SQL, which need not fit into memory: a fold of the events of all streams into rows.
@@ -66,7 +65,7 @@ pub trait TableProjection: 'static {
     /// The id of a finding `view-unproven` that a programmer has checked and accepts.
     const ACCEPT: &'static str = "";
     /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
-    /// Otherwise a node reports it as incomplete once it has missed such an event.
+    /// Otherwise its reads fail once it has missed such an event.
     const NEEDS_FORGOTTEN: bool = true;
     /// The statements of the folds, as far as they are known. A node prepares them at its start.
     const STATEMENTS: &'static [&'static str] = &[];
@@ -105,6 +104,8 @@ pub struct Table<T> {
     reader: Arc<dyn ReadTable>,
     /// True if queries are allowed after the table has stopped.
     is_read_stopped: bool,
+    /// True if queries are allowed while the rows lack events.
+    is_read_incomplete: bool,
     noted_as: ViewSet,
     projection: PhantomData<fn() -> T>,
 }
@@ -123,6 +124,11 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
     /// Why the table has stopped, if it has.
     fn stopped(&self) -> Option<&Quarantined>;
 
+    /// What the rows are known to lack, such as "the rows of its dead letters".
+    fn lacking(&self) -> Option<&'static str> {
+        None
+    }
+
     /// True if the rows lack effects whose tags are unknown, so that `Tx::require` cannot account for them.
     fn has_dead_letters(&self) -> bool {
         false
@@ -133,7 +139,13 @@ impl<T: TableProjection> Table<T> {
     /// A table that is read through `reader`.
     pub fn over(reader: Arc<dyn ReadTable>) -> Self {
         let noted_as = ViewSet::default();
-        Self { reader, is_read_stopped: false, noted_as, projection: PhantomData }
+        Self {
+            reader,
+            is_read_stopped: false,
+            is_read_incomplete: false,
+            noted_as,
+            projection: PhantomData,
+        }
     }
 
     /// The same table, whose reads a transaction sees as `set`; called by the runtime.
@@ -142,8 +154,15 @@ impl<T: TableProjection> Table<T> {
         Self { noted_as: set, ..self }
     }
 
-    /// The same table, which can be read after it has [stopped](Self::stopped) too. Its rows then lack the event
-    /// that stopped it, and all later ones.
+    /// The same table, which can also be read while its rows lack events: those of dead letters, or those that were
+    /// forgotten before it was rebuilt. Use it for queries where a partial result is better than none.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        Self { is_read_incomplete: true, ..self.clone() }
+    }
+
+    /// The same table, which can be read while it is [incomplete](Self::even_if_incomplete), and also after it has
+    /// [stopped](Self::stopped). Its rows then lack the event that stopped it, and all later ones.
     ///
     /// Use it for queries where stale rows are better than none. A transaction that reads such rows and calls
     /// `Tx::require` fails, since no condition covers the missing events.
@@ -157,7 +176,7 @@ impl<T: TableProjection> Table<T> {
     /// ```
     #[must_use]
     pub fn even_if_stopped(&self) -> Self {
-        Self { is_read_stopped: true, ..self.clone() }
+        Self { is_read_stopped: true, ..self.even_if_incomplete() }
     }
 
     /// Returns all rows of a query, each as an `R`.
@@ -197,7 +216,8 @@ impl<T: TableProjection> Table<T> {
     ///
     /// # Errors
     /// When the query is invalid, a row cannot be read as an `R`, the result is too large, or the node is too busy.
-    /// When the table has [stopped](Self::stopped), unless it is read [even then](Self::even_if_stopped).
+    /// When the table is [incomplete](Self::even_if_incomplete) or has [stopped](Self::even_if_stopped), unless it is
+    /// read even then.
     ///
     /// # Cancel safety
     /// Dropping the future ends the query.
@@ -321,20 +341,25 @@ impl<T: TableProjection> Table<T> {
             Some(_) => ViewSet::STOPPED.note_read(),
             None => self.noted_as.note_read(),
         }
-        // A retry may store the missing rows while the query runs.
+        // A retry may store the missing rows while the query runs, and the query may wait for a new dead letter.
+        self.check_complete()?;
         let had_dead_letters = self.reader.has_dead_letters();
         let rows = self.reader.query(query).await?;
+        self.check_complete()?;
         // A decision on rows that lack an effect may record a duplicate.
         if had_dead_letters || self.reader.has_dead_letters() {
-            if CallSite::current() == CallSite::Transaction && !self.is_read_stopped {
-                return Err(unusable(
-                    T::NAME,
-                    format_args!("has dead letters, so commands cannot rely on it"),
-                ));
-            }
             ViewSet::STOPPED.note_read();
         }
         Ok(rows)
+    }
+
+    fn check_complete(&self) -> Result<(), Fault> {
+        match self.reader.lacking() {
+            Some(what) if !self.is_read_incomplete => {
+                Err(Fault::incomplete(format_args!("table `{}` lacks {what}", T::NAME)))
+            }
+            _ => Ok(()),
+        }
     }
 
     #[cold]

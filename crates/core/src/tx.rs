@@ -6,6 +6,7 @@ mod ending;
 mod folded;
 mod ids;
 mod index;
+mod index_check;
 mod loaded;
 mod opened;
 mod person;
@@ -23,6 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 pub use self::due::Due;
 pub use self::ending::StagedBoundary;
 pub use self::index::IndexName;
+pub use self::index_check::IndexCheck;
 pub use self::loaded::Loaded;
 pub use self::opened::Opened;
 pub use self::person::StagedPerson;
@@ -168,6 +170,8 @@ impl Tx {
     /// It does not load the aggregate. The command also fails if the event creates the state and the stream exists,
     /// if the event cannot create the state and the stream does not exist, or if the aggregate has a constructor and no
     /// method for the event.
+    ///
+    /// If the aggregate has indexes, the node reads its state to run the index methods, and adds no condition.
     pub fn append<E: StreamEvent>(&mut self, event: E) {
         self.shared.stage(&event);
     }
@@ -314,7 +318,12 @@ impl TxState {
         let encoded = new_event(event);
         let mut staged = self.staged();
         let place = E::Stream::place_of(E::NAME);
-        let pushed = encoded.and_then(|(event, _)| staged.push_at(place, event));
+        let pushed = encoded.and_then(|(event, _)| {
+            if let Some(check) = <E::Stream as Stream>::INDEX_CHECK {
+                staged.note_indexed(&event.stream, check);
+            }
+            staged.push_at(place, event)
+        });
         if let Err(fault) = pushed {
             staged.fail(fault);
         }

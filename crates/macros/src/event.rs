@@ -61,6 +61,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         quote! {
             const CATEGORIES: &'static [&'static str] =
                 &[<#stream as #root::Stream>::CATEGORY #(, #past)*];
+            const INDEX_CHECK: ::core::option::Option<#root::__private::IndexCheck> =
+                <#stream as #root::Stream>::INDEX_CHECK;
             fn place_in_stream() -> ::core::option::Option<#root::plumbing::StreamPlace> {
                 <#stream as #root::Stream>::place_of(<Self as #root::Message>::NAME)
             }
@@ -264,6 +266,8 @@ mod tests {
                     )
                 }
                 const CATEGORIES: &'static [&'static str] = &[<Order as ::catga::Stream>::CATEGORY];
+                const INDEX_CHECK: ::core::option::Option<::catga::__private::IndexCheck> =
+                    <Order as ::catga::Stream>::INDEX_CHECK;
                 fn place_in_stream() -> ::core::option::Option<::catga::plumbing::StreamPlace> {
                     <Order as ::catga::Stream>::place_of(<Self as ::catga::Message>::NAME)
                 }

@@ -43,6 +43,17 @@ fn debug_digest(root: &TokenStream) -> TokenStream {
     }}
 }
 
+/// The arguments of `compared_by`, which are none unless `Self` implements `Debug` and `PartialEq` respectively.
+fn comparisons(root: &TokenStream) -> TokenStream {
+    let digest = debug_digest(root);
+    quote! {
+        #digest, {
+            use #root::__private::NotPartialEq as _;
+            #root::__private::EqualityOf::<Self>::EQUALITY
+        }
+    }
+}
+
 /// Parses the methods of `block` and reports invalid ones.
 pub(crate) fn steps(block: &ItemImpl, fold: FoldKind, errors: &mut Errors) -> Vec<FoldMethod> {
     if !block.generics.params.is_empty() {

@@ -10,7 +10,7 @@ use crate::{Closed, Deposited, InterestPaid, Opened, Received, Sent};
 #[derive(Debug)]
 pub struct Statements;
 
-#[table(name = "statements", version = 1, schema = "statements.sql")]
+#[table(name = "statements", version = 1, schema = "statements.sql", needs_forgotten = false)]
 impl Statements {
     fn opened(event: &Opened) -> Rows {
         let Opened { account, customer, owner } = event;

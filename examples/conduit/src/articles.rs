@@ -18,7 +18,7 @@ pub struct Publish {
     article: Text,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Text {
     title: String,
@@ -115,7 +115,7 @@ pub struct Deleted {
     pub author: Uuid,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Article {
     pub id: Uuid,
     author: Uuid,

@@ -57,7 +57,7 @@ pub struct SaveUser {
     image: Option<String>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Settings {
     pub username: String,
     pub email: String,
@@ -73,7 +73,7 @@ struct Saved {
     hash: Private<String>,
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct User {
     pub id: Uuid,
     pub settings: Settings,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::{Checkpointed, DebugDigest, DecodeError, EncodeError, Format};
+use crate::format::skipped_fields::{decode_with_loss, lost_variant};
+use crate::{Checkpointed, DebugDigest, DecodeError, EncodeError, Equality, Format, Loss};
 
 type AnyState = dyn Any + Send + Sync;
 
@@ -13,9 +14,10 @@ type AnyState = dyn Any + Send + Sync;
 #[derive(Clone, Copy)]
 pub struct SnapshotCodec {
     type_name: fn() -> &'static str,
-    encode: fn(&AnyState) -> Result<Vec<u8>, EncodeError>,
+    encode: fn(&Self, &AnyState) -> Result<Vec<u8>, EncodeError>,
     decode: fn(&[u8]) -> Result<Arc<AnyState>, DecodeError>,
     digest: Option<DebugDigest>,
+    equality: Option<Equality>,
 }
 
 impl SnapshotCodec {
@@ -23,30 +25,21 @@ impl SnapshotCodec {
     pub const fn of<A: Serialize + DeserializeOwned + Send + Sync + 'static, F: Format>() -> Self {
         Self {
             type_name: type_name::<A>,
-            encode: |state| match state.downcast_ref::<A>() {
-                Some(state) => {
-                    let bytes = state.save_as::<F>()?;
-                    match A::unsaved_struct_as::<F>(&bytes) {
-                        None => Ok(bytes),
-                        Some(crate::CONVERTED_ONE_WAY) => Err(EncodeError::new(
-                            "a field has `serialize_with` and no `deserialize_with`, so a snapshot may change it",
-                        )),
-                        Some(name) => Err(EncodeError::new(format_args!(
-                            "`{name}` has a field that serde skips or an `untagged` variant, which a snapshot would lack"
-                        ))),
-                    }
-                }
-                None => Err(EncodeError::new("the state has another type")),
-            },
+            encode: encode::<A, F>,
             decode: |bytes| Ok(Arc::new(A::restore_as::<F>(bytes)?)),
             digest: None,
+            equality: None,
         }
     }
 
-    /// Encodes only states whose decoded copy has the same `digest`.
+    /// Encodes only states whose decoded copy has the same `digest`, and is equal by `equality`.
     #[must_use]
-    pub const fn compared_by(self, digest: Option<DebugDigest>) -> Self {
-        Self { digest, ..self }
+    pub const fn compared_by(
+        self,
+        digest: Option<DebugDigest>,
+        equality: Option<Equality>,
+    ) -> Self {
+        Self { digest, equality, ..self }
     }
 
     /// Distinguishes the types of states within one build.
@@ -59,14 +52,21 @@ impl SnapshotCodec {
     /// # Errors
     /// When it cannot be encoded, or would be decoded as another value.
     pub fn encode(&self, state: &AnyState) -> Result<Vec<u8>, EncodeError> {
-        let bytes = (self.encode)(state)?;
-        let differs = |digest: DebugDigest| {
-            self.decode(&bytes).is_ok_and(|copy| digest(&*copy) != digest(state))
-        };
-        if self.digest.is_some_and(differs) {
-            return Err(EncodeError::new("serde skips or converts a value that `Debug` shows"));
-        }
-        Ok(bytes)
+        (self.encode)(self, state)
+    }
+
+    /// What the decoded `copy` of `state` may have lost. `of_layout` is what its decoding has shown.
+    pub(crate) fn loss(
+        &self,
+        state: &dyn Any,
+        copy: &dyn Any,
+        of_layout: Option<Loss>,
+    ) -> Option<Loss> {
+        let has_same_debug = self.digest.map(|digest| digest(state) == digest(copy));
+        // A state with a NaN is not equal to itself either.
+        let differs = |are_equal: Equality| !are_equal(state, copy) && are_equal(state, state);
+        Loss::judge(of_layout, has_same_debug)
+            .or_else(|| self.equality.is_some_and(differs).then_some(Loss::Difference))
     }
 
     /// Decodes a state. Panics of the program are not caught.
@@ -75,6 +75,20 @@ impl SnapshotCodec {
     /// When the bytes cannot be decoded.
     pub fn decode(&self, bytes: &[u8]) -> Result<Arc<AnyState>, DecodeError> {
         (self.decode)(bytes)
+    }
+}
+
+fn encode<A: Serialize + DeserializeOwned + 'static, F: Format>(
+    codec: &SnapshotCodec,
+    state: &AnyState,
+) -> Result<Vec<u8>, EncodeError> {
+    let state: &A =
+        state.downcast_ref().ok_or_else(|| EncodeError::new("the state has another type"))?;
+    let bytes = state.save_as::<F>()?;
+    let (copy, of_layout) = decode_with_loss::<F, A>(&bytes).map_err(EncodeError::new)?;
+    match codec.loss(state, &copy, of_layout).or_else(lost_variant::<A>) {
+        Some(loss) => Err(EncodeError::new(loss)),
+        None => Ok(bytes),
     }
 }
 

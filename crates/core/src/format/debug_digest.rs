@@ -4,6 +4,10 @@ use std::any::Any;
 use std::fmt::{self, Debug, Write};
 use std::marker::PhantomData;
 
+use serde::Serialize;
+
+use super::value_hash::value_hash;
+
 /// Hashes the `Debug` output of a state, apart from the order of its words, which varies for a `HashMap`.
 pub type DebugDigest = fn(&dyn Any) -> u64;
 
@@ -23,10 +27,26 @@ pub trait NotDebug {
 
 impl<T> NotDebug for DebugOf<T> {}
 
+/// Writes `shown` as the `Debug` output of a redacted `value`. A [`DebugDigest`] gets a hash of the value too, since it
+/// would otherwise miss that serde skips the field.
+#[doc(hidden)]
+pub fn debug_redacted(
+    shown: &str,
+    value: &impl Serialize,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    f.write_str(shown)?;
+    if f.fill() == '§' {
+        write!(f, "{:?}", value_hash(value))?;
+    }
+    Ok(())
+}
+
 fn digest(state: &dyn Debug) -> u64 {
     let mut words = Words::default();
+    // Without a width, the fill changes no output. A derived `Debug` passes it on to `debug_redacted`.
     // An impl that fails has written the same part for equal states.
-    let _ = write!(words, "{state:?} ");
+    let _ = write!(words, "{state:§<?} ");
     words.sum
 }
 

@@ -1,9 +1,16 @@
-//! Finds fields that a stored state lacks: those that serde skips, and those that a later release has added.
+//! Reads from the layout of a stored state whether it has fields that its bytes lack: those that serde skips, and those
+//! that a later release has added.
 //!
-//! Serde does not show such a field, but the struct is larger than the fields that it decodes. The compiler orders
-//! fields so that a struct has padding only at its end. A small field that fits into that padding is not found.
+//! Serde does not show such a field, but it tells the size of each value that it decodes:
 //!
-//! A field with `serialize_with` and no `deserialize_with` counts too: its function may round or mask the value.
+//! | the decoded fields | result |
+//! |---|---|
+//! | fill each struct exactly | nothing is lost |
+//! | leave more than padding | [`Loss::Field`] |
+//! | leave padding, into which a small field fits | [`Loss::Unknown`] |
+//! | are buffered, converted, or part of an enum | [`Loss::Unknown`] |
+//!
+//! A field with `serialize_with` and no `deserialize_with` is a loss too: its function may round or mask the value.
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
@@ -19,44 +26,44 @@ use serde::de::{
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::format::value_hash::{converted_fields, omitted_fields};
-use crate::{AlikeVariants, DecodeError, Format, StreamFormat};
+use crate::{AlikeVariants, DecodeError, Format, Loss, StreamFormat};
 
-/// Stands for the struct of a field that is converted when it is written, and not when it is read.
-#[doc(hidden)]
-pub const CONVERTED_ONE_WAY: &str = "serialize_with";
-
-/// Names a struct within the `T` in `bytes` that has a field which the bytes lack, or gives the path of a type
-/// whose variant they lack.
-pub(crate) fn struct_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-) -> Option<&'static str> {
-    if let Some(alike) = AlikeVariants::of::<T>() {
-        return Some(alike.within);
-    }
-    decode_with_skipped_field::<F, T>(bytes).ok()?.1
+/// What the `T` in `bytes` may have lost.
+pub(crate) fn loss_in<F: Format, T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<Loss> {
+    lost_variant::<T>().or_else(|| decode_with_loss::<F, T>(bytes).ok()?.1)
 }
 
-/// Decodes a `T`, and names a struct in it that has a field which the bytes lack. Unlike [`struct_with_skipped_field`],
-/// it leaves out the slow search for variants.
-pub(crate) fn decode_with_skipped_field<F: Format, T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
-) -> Result<(T, Option<&'static str>), DecodeError> {
-    let Probe(found, value) = F::decode_stored::<Probe<T>>(bytes)?;
-    let skipped = found.skipped(converted_fields(&value), &|| omitted_fields(&value));
-    Ok((value, skipped))
+/// Searches `T` for variants that are written alike, which is slow.
+pub(crate) fn lost_variant<T: DeserializeOwned>() -> Option<Loss> {
+    AlikeVariants::of::<T>().map(|alike| Loss::Variant(alike.within))
 }
 
-/// Decodes a `T`, and gives it with the result of [`struct_with_skipped_field`].
-pub(crate) fn read_with_skipped_field<F: StreamFormat, T: Serialize + DeserializeOwned>(
+/// Decodes a `T`, and tells what it may have lost, apart from a [`lost_variant`].
+pub(crate) fn decode_with_loss<F: Format, T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<Loss>), DecodeError> {
+    let Ok(Probe(found, value)) = F::decode_stored::<Probe<T>>(bytes) else {
+        // A `Deserialize` by hand may accept values that the probe does not pass on.
+        return Ok((F::decode_stored(bytes)?, Some(Loss::Unknown)));
+    };
+    let loss = found.loss(converted_fields(&value), &|| omitted_fields(&value));
+    Ok((value, loss))
+}
+
+/// Decodes a `T`, and gives it with the result of [`loss_in`].
+pub(crate) fn read_with_loss<F: StreamFormat, T: Serialize + DeserializeOwned>(
     bytes: &mut dyn Read,
-) -> Result<(T, Option<&'static str>), DecodeError> {
+) -> Result<(T, Option<Loss>), DecodeError> {
     let _stored = crate::Decryption::allow_stored();
     let Probe(found, value) = F::decode_from::<Probe<T>>(bytes)?;
-    let skipped = match AlikeVariants::of::<T>() {
-        Some(alike) => Some(alike.within),
-        None => found.skipped(converted_fields(&value), &|| omitted_fields(&value)),
-    };
-    Ok((value, skipped))
+    let loss = lost_variant::<T>()
+        .or_else(|| found.loss(converted_fields(&value), &|| omitted_fields(&value)));
+    Ok((value, loss))
+}
+
+/// True if a derive of serde has generated the visitor `V`. A visitor by hand may compute the fields that it lacks.
+fn is_derived<V>() -> bool {
+    type_name::<V>().contains("__Visitor")
 }
 
 /// The type for which a derive of serde has generated the type `name`, as in `_::<impl Serialize for Row>::…`.
@@ -74,22 +81,35 @@ struct Found {
     converted: RefCell<BTreeMap<&'static str, usize>>,
     /// True if serde has buffered a value, as for `flatten` and `tag`.
     has_unwatched: Cell<bool>,
+    /// True if the decoded values do not account for each byte of a type.
+    has_gap: Cell<bool>,
+    /// The size of the type that begins to decode itself; zero if it is not known.
+    next_size: Cell<usize>,
 }
 
 impl Found {
-    fn skipped(
+    fn loss(
         &self,
         converted: BTreeMap<&'static str, usize>,
         omitted: &dyn Fn() -> Option<BTreeSet<&'static str>>,
-    ) -> Option<&'static str> {
+    ) -> Option<Loss> {
+        let is_unknown = self.has_gap.get() || self.has_unwatched.get() || !converted.is_empty();
         let is_one_way = |(wrapper, written): (&'static str, usize)| {
             let read =
                 deriving_type(wrapper).and_then(|it| self.converted.borrow().get(it).copied());
-            read.is_some_and(|read| read == 0 || (read < written && !self.has_unwatched.get()))
+            read.is_some_and(|read| read < written && (read == 0 || !self.has_unwatched.get()))
         };
         if converted.into_iter().any(is_one_way) {
-            return Some(CONVERTED_ONE_WAY);
+            return Some(Loss::Conversion);
         }
+        self.short_struct(omitted).map(Loss::Field).or(is_unknown.then_some(Loss::Unknown))
+    }
+
+    /// Names a struct that lacks more than the fields that `skip_serializing_if` has `omitted`.
+    fn short_struct(
+        &self,
+        omitted: &dyn Fn() -> Option<BTreeSet<&'static str>>,
+    ) -> Option<&'static str> {
         let short = self.short.take();
         if short.is_empty() {
             return None;
@@ -97,6 +117,15 @@ impl Found {
         let omitted = omitted()?;
         let is_omitted = |fields: &[&str]| fields.iter().any(|field| omitted.contains(*field));
         short.into_iter().find(|(_, fields)| !is_omitted(fields)).map(|(name, _)| name)
+    }
+
+    fn note_gap_if(&self, has_gap: bool) {
+        self.has_gap.update(|it| it || has_gap);
+    }
+
+    /// Notes that a type decodes itself from a `T`. With `from` or `transparent`, it may have more than that.
+    fn note_decoding<T>(&self) {
+        self.note_gap_if(self.next_size.take() > size_of::<T>());
     }
 
     fn add_converted(&self, generated: &'static str, count: usize) {
@@ -150,10 +179,8 @@ impl<'a, V> WatchedVisitor<'a, V> {
     }
 
     fn of_struct(visitor: V, found: &'a Found, shape: Shape) -> Self {
-        // A visitor that the program wrote may compute the other fields.
-        let is_derived = type_name::<V>().contains("__Visitor");
         found.add_converted(type_name::<V>(), 0);
-        Self { visitor, found, shape: is_derived.then_some(shape) }
+        Self { visitor, found, shape: is_derived::<V>().then_some(shape) }
     }
 }
 
@@ -169,6 +196,7 @@ impl<'a, A> Values<'a, A> {
     }
 
     fn compare_with<T>(&self, shape: Option<Shape>) {
+        self.found.note_gap_if(shape.is_some() && (self.has_tag || self.bytes != size_of::<T>()));
         if let Some(Shape { name, fields, len }) = shape
             && !self.has_tag
             && (len == self.count || !fields.is_empty())
@@ -186,6 +214,7 @@ impl<'a, A> Values<'a, A> {
 macro_rules! forward_deserialize {
     ($($method:ident($($argument:ident: $type:ty),*))*) => {$(
         fn $method<V: Visitor<'de>>(self, $($argument: $type,)* visitor: V) -> Result<V::Value, D::Error> {
+            self.1.note_decoding::<V::Value>();
             self.0.$method($($argument,)* WatchedVisitor::new(visitor, self.1))
         }
     )*};
@@ -195,6 +224,7 @@ macro_rules! forward_deserialize {
 macro_rules! forward_plain {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+            self.1.note_decoding::<V::Value>();
             self.0.$method(visitor)
         }
     )*};
@@ -211,14 +241,22 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
     }
 
     forward_deserialize! {
-        deserialize_option() deserialize_seq() deserialize_map() deserialize_tuple(len: usize)
+        deserialize_option() deserialize_seq() deserialize_tuple(len: usize)
         deserialize_unit_struct(name: &'static str) deserialize_newtype_struct(name: &'static str)
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.1.has_unwatched.update(|it| it || type_name::<V>().contains("ContentVisitor"));
+        self.1.note_decoding::<V::Value>();
         self.0.deserialize_any(visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.1.note_decoding::<V::Value>();
+        // A derive asks for a map only if the struct has a field with `flatten`.
+        self.1.note_gap_if(is_derived::<V>());
+        self.0.deserialize_map(WatchedVisitor::new(visitor, self.1))
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -227,6 +265,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
+        self.1.note_decoding::<V::Value>();
         let visitor = WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields: &[], len });
         self.0.deserialize_tuple_struct(name, len, visitor)
     }
@@ -237,6 +276,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Watched<'_, D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
+        self.1.note_decoding::<V::Value>();
         let visitor =
             WatchedVisitor::of_struct(visitor, self.1, Shape { name, fields, len: fields.len() });
         self.0.deserialize_struct(name, fields, visitor)
@@ -272,6 +312,7 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for WatchedVisitor<'_, V> {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
+        self.found.next_size.set(size_of::<V::Value>());
         self.visitor.visit_newtype_struct(Watched(inner, self.found))
     }
 
@@ -286,6 +327,8 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for WatchedVisitor<'_, V> {
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
+        // A larger enum has data in one of its variants.
+        self.found.note_gap_if(size_of::<V::Value>() > 1);
         self.visitor.visit_enum(Watched(access, self.found))
     }
 }
@@ -297,7 +340,9 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Watched<'_, S> {
         let name = type_name::<S::Value>();
         if name.contains("::__DeserializeWith") {
             self.1.add_converted(name, 1);
+            self.1.has_gap.set(true);
         }
+        self.1.next_size.set(size_of::<S::Value>());
         self.0.deserialize(Watched(deserializer, self.1))
     }
 }
@@ -362,6 +407,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
+        self.1.has_gap.set(true);
         self.0.tuple_variant(len, WatchedVisitor::new(visitor, self.1))
     }
 
@@ -371,6 +417,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Watched<'_, A> {
         visitor: V,
     ) -> Result<V::Value, A::Error> {
         self.1.add_converted(type_name::<V>(), 0);
+        self.1.has_gap.set(true);
         self.0.struct_variant(fields, WatchedVisitor::new(visitor, self.1))
     }
 }

@@ -42,7 +42,7 @@ pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSe
 }
 
 /// The number of single values that a function of `serialize_with` or `with` has written, by the Rust name of serde's
-/// wrapper for those of one type. Collections do not count, since sorting one loses nothing.
+/// wrapper for those of one type. A collection counts as zero, since sorting one loses nothing.
 #[cold]
 pub(crate) fn converted_fields<T: Serialize + ?Sized>(value: &T) -> BTreeMap<&'static str, usize> {
     let inspection = Inspection::default();
@@ -92,8 +92,9 @@ impl Inspection {
     /// Notes an element of a struct or a tuple, once it is hashed.
     fn add_element<T: ?Sized>(&self) {
         let name = type_name::<T>();
-        if !self.is_after_collection.take() && name.contains("::__SerializeWith") {
-            *self.converted.borrow_mut().entry(name).or_default() += 1;
+        let is_collection = self.is_after_collection.take();
+        if name.contains("::__SerializeWith") {
+            *self.converted.borrow_mut().entry(name).or_default() += usize::from(!is_collection);
         }
     }
 

@@ -9,9 +9,9 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::format::skipped_fields::decode_with_skipped_field;
+use crate::format::skipped_fields::decode_with_loss;
 use crate::format::value_hash::value_hash;
-use crate::{DebugDigest, EncodeError, Format, SnapshotCodec};
+use crate::{DebugDigest, Format, SnapshotCodec};
 
 /// Compares two states of one type.
 pub type Equality = fn(&dyn Any, &dyn Any) -> bool;
@@ -52,8 +52,6 @@ impl<A: Serialize + DeserializeOwned + Send + Sync + 'static, F: Format> StoredS
     const CODEC: StateCodec = StateCodec {
         snapshots: SnapshotCodec::of::<A, F>(),
         encode_further: encode_further::<A, F>,
-        digest: None,
-        equality: None,
     };
 }
 
@@ -63,37 +61,20 @@ pub struct StateCodec {
     /// Decodes the states, and has the checks that snapshots get.
     pub snapshots: SnapshotCodec,
     encode_further: fn(&Self, &dyn Any) -> Option<Vec<u8>>,
-    digest: Option<DebugDigest>,
-    equality: Option<Equality>,
 }
 
 impl StateCodec {
-    /// Encodes only states whose decoded copy is equal by `equality`, or else has the same `digest`.
+    /// See [`SnapshotCodec::compared_by`].
     #[must_use]
     pub const fn compared_by(
         self,
         digest: Option<DebugDigest>,
         equality: Option<Equality>,
     ) -> Self {
-        Self { snapshots: self.snapshots.compared_by(digest), digest, equality, ..self }
+        Self { snapshots: self.snapshots.compared_by(digest, equality), ..self }
     }
 
-    /// Encodes a state after all checks. Panics of the program are not caught.
-    ///
-    /// # Errors
-    /// When it cannot be encoded, or would be decoded as another value.
-    pub fn encode(&self, state: &(dyn Any + Send + Sync)) -> Result<Vec<u8>, EncodeError> {
-        let bytes = self.snapshots.encode(state)?;
-        let differs = |are_equal: Equality| {
-            self.snapshots.decode(&bytes).is_ok_and(|copy| !are_equal(state, &*copy))
-        };
-        if self.equality.is_some_and(differs) {
-            return Err(EncodeError::new("its decoded copy is not equal to it"));
-        }
-        Ok(bytes)
-    }
-
-    /// Encodes a state once [`encode`](Self::encode) has accepted another. Returns none if the state may be decoded
+    /// Encodes a state once [`SnapshotCodec::encode`] has accepted another. Returns none if the state may be decoded
     /// as another value.
     pub fn encode_further(&self, state: &dyn Any) -> Option<Vec<u8>> {
         (self.encode_further)(self, state)
@@ -107,11 +88,7 @@ fn encode_further<A: Serialize + DeserializeOwned + 'static, F: Format>(
     let state: &A = state.downcast_ref()?;
     let mut bytes = Vec::with_capacity(256);
     F::encode(state, &mut bytes).ok()?;
-    let (copy, None) = decode_with_skipped_field::<F, A>(&bytes).ok()? else { return None };
-    // A small skipped field shows only in `PartialEq` or `Debug`. The former is much faster.
-    let looks_equal = match codec.equality {
-        Some(are_equal) => are_equal(state, &copy),
-        None => codec.digest.is_none_or(|digest| digest(state) == digest(&copy)),
-    };
-    (looks_equal && value_hash(state) == value_hash(&copy)).then_some(bytes)
+    let (copy, of_layout) = decode_with_loss::<F, A>(&bytes).ok()?;
+    let is_same = codec.snapshots.loss(state, &copy, of_layout).is_none();
+    (is_same && value_hash(state) == value_hash(&copy)).then_some(bytes)
 }

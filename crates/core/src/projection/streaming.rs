@@ -5,9 +5,9 @@ use std::io::{Read, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::format::skipped_fields::read_with_skipped_field;
+use crate::format::skipped_fields::read_with_loss;
 use crate::format::value_hash::value_hash;
-use crate::{DecodeError, EncodeError, Format};
+use crate::{DecodeError, EncodeError, Format, Loss};
 
 /// A format that also works on files.
 #[doc(hidden)]
@@ -19,8 +19,8 @@ pub trait StreamFormat: Format {
     fn decode_from<T: DeserializeOwned>(bytes: &mut dyn Read) -> Result<T, DecodeError>;
 }
 
-/// A state, and its [unsaved struct](super::Projection::unsaved_struct).
-type Decoded<P> = Result<(P, Option<&'static str>), DecodeError>;
+/// A state, and what it [may have lost](super::Projection::loss_in).
+type Decoded<P> = Result<(P, Option<Loss>), DecodeError>;
 
 /// The steps of a checkpoint of `P`. A node drops one copy of the state before it reads the next.
 #[doc(hidden)]
@@ -35,10 +35,6 @@ pub struct Streaming<P> {
 
 impl<P: Serialize + DeserializeOwned> Streaming<P> {
     pub(super) fn of<F: StreamFormat>() -> Self {
-        Self {
-            write: F::encode_to::<P>,
-            read: read_with_skipped_field::<F, P>,
-            hash: value_hash::<P>,
-        }
+        Self { write: F::encode_to::<P>, read: read_with_loss::<F, P>, hash: value_hash::<P> }
     }
 }

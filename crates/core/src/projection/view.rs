@@ -53,7 +53,14 @@ impl Drop for Reading {
 /// let total = View::of(Total { cents: 250 });
 /// assert_eq!(total.read(|total| total.cents), Ok(250));
 /// ```
-pub struct View<P>(Arc<ViewCell<P>>, ViewSet);
+pub struct View<P>(Arc<ViewCell<P>>, ViewSet, OnIncomplete);
+
+/// What a read does if the projection lacks events.
+#[derive(Clone, Copy, PartialEq)]
+enum OnIncomplete {
+    Fail,
+    Read,
+}
 
 impl<P: Projection> View<P> {
     /// A view of `value`, for tests.
@@ -63,13 +70,20 @@ impl<P: Projection> View<P> {
 
     /// A view of the state in `cell`.
     pub fn over(cell: Arc<ViewCell<P>>) -> Self {
-        Self(cell, ViewSet::default())
+        Self(cell, ViewSet::default(), OnIncomplete::Fail)
     }
 
     /// The same view, whose reads a transaction sees as `set`; called by the runtime.
     #[doc(hidden)]
     pub fn noted_as(self, set: ViewSet) -> Self {
-        Self(self.0, set)
+        Self(self.0, set, self.2)
+    }
+
+    /// The same view, which can also be read while the projection lacks events, such as those that were forgotten
+    /// before it was rebuilt. Use it for queries where a partial result is better than none.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        Self(self.0.clone(), self.1, OnIncomplete::Read)
     }
 
     /// Reads the projection; `read` returns a reply or a rejection.
@@ -84,7 +98,7 @@ impl<P: Projection> View<P> {
     /// ```
     ///
     /// # Errors
-    /// The rejection that `read` returned, or a fault if the projection is quarantined.
+    /// The rejection that `read` returned, or a fault as for [`read`](Self::read).
     pub fn with<R, E>(&self, read: impl FnOnce(&P) -> Result<R, E>) -> Answer<R, E> {
         self.read(read)?.map_err(crate::Failure::Domain)
     }
@@ -92,12 +106,16 @@ impl<P: Projection> View<P> {
     /// Reads the projection; `read` returns a plain value.
     ///
     /// # Errors
-    /// A fault if the projection is quarantined, or a fold has not returned for a second.
+    /// A fault if the projection is quarantined or [incomplete](Self::even_if_incomplete), or a fold has not returned
+    /// for a second.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
         let state = self.0.state.try_read().or_else(|| self.0.wait_for_state());
         let Some(state) = state.filter(|_| self.0.is_whole()) else {
             return Err(self.0.unreadable());
         };
+        if self.0.lacks.get().is_some() && self.2 == OnIncomplete::Fail {
+            return Err(Fault::incomplete(format_args!("projection `{}` lacks events", P::NAME)));
+        }
         self.1.note_read();
         let _reading = Reading(IS_READING.replace(true));
         Ok(read(&state))
@@ -106,7 +124,7 @@ impl<P: Projection> View<P> {
 
 impl<P> Clone for View<P> {
     fn clone(&self) -> Self {
-        Self(self.0.clone(), self.1)
+        Self(self.0.clone(), self.1, self.2)
     }
 }
 
@@ -128,6 +146,8 @@ pub struct ViewCell<P> {
     is_stalled: AtomicBool,
     /// Set when a fold has panicked or failed, until the process ends.
     quarantined: OnceLock<Quarantined>,
+    /// Describes the events that the state lacks, once the runtime knows of any.
+    lacks: Arc<OnceLock<String>>,
 }
 
 // A state that a panic has left half folded is never read.
@@ -143,7 +163,14 @@ impl<P: Projection> ViewCell<P> {
             is_folding: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
             quarantined: OnceLock::new(),
+            lacks: Arc::default(),
         }
+    }
+
+    /// Where the runtime describes the events that the state lacks. Reads fail once it is set.
+    #[doc(hidden)]
+    pub fn lacks(&self) -> Arc<OnceLock<String>> {
+        Arc::clone(&self.lacks)
     }
 
     /// None if a fold does not return. Otherwise each read would block one more thread of the node for good.
@@ -223,20 +250,21 @@ impl<P: Projection> ViewCell<P> {
         Ok(self.save_and_compare()?.map(|(offset, bytes, _)| (offset, bytes)))
     }
 
-    /// As [`save`](Self::save), and also returns false if the restored state has another `Debug` output.
+    /// As [`save`](Self::save), and also tells whether the restored state has the same `Debug` output, if it has one.
     ///
     /// # Errors
     /// When the state cannot be encoded.
-    pub fn save_and_compare(&self) -> Result<Option<(Offset, Vec<u8>, bool)>, EncodeError> {
+    #[allow(clippy::type_complexity, reason = "only the runtime calls it, and names the parts")]
+    pub fn save_and_compare(&self) -> Result<Option<(Offset, Vec<u8>, Option<bool>)>, EncodeError> {
         let state = self.state.read();
         if !self.is_whole() {
             return Ok(None);
         }
         let Some(bytes) = state.save()? else { return Ok(None) };
-        let is_faithful = P::DEBUG_DIGEST.is_none_or(|digest| {
+        let has_same_debug = P::DEBUG_DIGEST.map(|digest| {
             matches!(restore_stored::<P>(&bytes), Ok(Some(copy)) if digest(&copy) == digest(&*state))
         });
-        Ok(Some((self.offset(), bytes, is_faithful)))
+        Ok(Some((self.offset(), bytes, has_same_debug)))
     }
 
     /// Passes the state to `read`, under the rules of [`save`](Self::save). None if the projection is quarantined.
@@ -307,6 +335,20 @@ impl Quarantined {
                 self.projection, self.position
             ),
         )
+    }
+}
+
+impl Fault {
+    /// The fault of a read of an incomplete read model; `what` says what it lacks. It names no event, since any caller
+    /// may get it.
+    #[doc(hidden)]
+    #[cold]
+    pub fn incomplete(what: fmt::Arguments<'_>) -> Self {
+        let message = format!(
+            "{what}; the health of the node has the reason. If a partial result will do, read through \
+             `.even_if_incomplete()`"
+        );
+        Self::new(FaultCode::ProjectionQuarantined, message)
     }
 }
 

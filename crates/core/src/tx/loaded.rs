@@ -146,7 +146,11 @@ impl TxState {
         let bytes = recorded.payload.len();
         let meta = self.meta(stream.clone(), version);
         let state = A::fold_event(state, &event, &meta).map_err(unreadable)?;
-        self.staged().push(recorded, ExpectedStream::Absent)?;
+        let mut staged = self.staged();
+        if let Some(check) = A::INDEX_CHECK {
+            staged.note_indexed(stream, check);
+        }
+        staged.push(recorded, ExpectedStream::Absent)?;
         Ok((state, bytes))
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     RecordedEvent, SnapshotCodec, StreamKey, StreamName,
 };
 
-type Reading<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
+pub(super) type Reading<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
 
 /// Reads streams for a transaction.
 pub trait Source: Send + Sync + 'static {

@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::small_map::SmallMap;
-use super::{AggregateState, IndexName, StagedBoundary, StagedPerson, StagedSend, push};
+use super::{
+    AggregateState, IndexCheck, IndexName, StagedBoundary, StagedPerson, StagedSend, push,
+};
 use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag};
 
 /// The result of a transaction.
@@ -27,6 +29,8 @@ pub struct Staged {
     pub boundaries: Vec<StagedBoundary>,
     /// The streams that it has not read, and whose first events in it cannot begin them.
     pub(super) continued: Vec<StreamName>,
+    /// The streams with events whose aggregates have indexes.
+    pub(super) indexed: Vec<(StreamName, IndexCheck)>,
     pub(super) streams: SmallMap<StreamName, StagedStream, 2>,
     /// True for each tag that has a condition.
     pub(super) tags: SmallMap<Tag, bool, 1>,
@@ -48,6 +52,8 @@ pub(super) struct StagedStream {
     earlier_runs: Vec<Range<usize>>,
     pub(super) is_opened: bool,
     pub(super) has_ended: bool,
+    /// True if it is in [`Staged::indexed`].
+    pub(super) is_indexed: bool,
     /// The newest state that was folded, if the stream is opened.
     pub(super) state: Option<AggregateState>,
     /// An earlier state, which stands in for repeated loads while they fold.

@@ -105,7 +105,7 @@ struct Shipped {
     order: Uuid,
 }
 
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Order {
     order: Uuid,
     customer: String,
@@ -126,7 +126,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Book(BTreeMap<Uuid, Order>);
 
 #[projection(name = "book", version = 1)]

@@ -102,14 +102,20 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let snapshots = snapshots.map(|span| {
         // The span makes missing derives of serde point at the option.
         let codec = quote_spanned!(span=> of::<Self, #root::MessagePack>());
-        let digest = super::debug_digest(&root);
+        let comparisons = super::comparisons(&root);
         quote! {
             const SNAPSHOTS: ::core::option::Option<#root::plumbing::SnapshotCodec> =
-                ::core::option::Option::Some(#root::plumbing::SnapshotCodec::#codec.compared_by(#digest));
+                ::core::option::Option::Some(#root::plumbing::SnapshotCodec::#codec.compared_by(#comparisons));
         }
     });
     let index_constants = index::constants(&root, state, &indexes);
     let indexing = index::indexing(&root, &category, &fold_block, &indexes);
+    let index_check = indexing.is_some().then(|| {
+        quote! {
+            const INDEX_CHECK: ::core::option::Option<#root::__private::IndexCheck> =
+                ::core::option::Option::Some(#root::__private::IndexCheck::of::<Self>());
+        }
+    });
     quote! {
         #block
         #errors
@@ -117,6 +123,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         #index_constants
         impl #root::Stream for #state {
             const CATEGORY: &'static str = #category;
+            #index_check
             #place_of
             #may_fold
         }

@@ -181,7 +181,7 @@ pub(super) fn indexing(
     let attribute = indexes.first()?.attribute;
     // The span makes missing derives of serde point at the attribute.
     let codec = quote_spanned!(attribute=> <Self as #root::__private::StoredState<#root::MessagePack>>::CODEC);
-    let digest = super::debug_digest(root);
+    let comparisons = super::comparisons(root);
     let folds_hash = folds_hash(folds);
     let declarations = indexes.iter().map(|index| index.declaration(root));
     Some(quote! {
@@ -189,10 +189,7 @@ pub(super) fn indexing(
             ::core::option::Option::Some(&#root::__private::Indexing {
                 name: ::core::concat!(#category, ".indexes"),
                 folds_hash: #folds_hash,
-                codec: #codec.compared_by(#digest, {
-                    use #root::__private::NotPartialEq as _;
-                    #root::__private::EqualityOf::<Self>::EQUALITY
-                }),
+                codec: #codec.compared_by(#comparisons),
                 methods: &[#(#declarations),*],
             });
     })

@@ -130,8 +130,8 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
                 <#state as #root::__private::Checkpointed>::restore_as::<#root::MessagePack>(bytes)?;
             ::core::result::Result::Ok(::core::option::Option::Some(state))
         }
-        fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
-            <#state as #root::__private::Checkpointed>::unsaved_struct_as::<#root::MessagePack>(bytes)
+        fn loss_in(bytes: &[u8]) -> ::core::option::Option<#root::__private::Loss> {
+            <#state as #root::__private::Checkpointed>::loss_as::<#root::MessagePack>(bytes)
         }
         fn streaming_steps() -> ::core::option::Option<#root::__private::Streaming<Self>> {
             <#state as #root::__private::Checkpointed>::streaming_as::<#root::MessagePack>()
@@ -236,8 +236,8 @@ mod tests {
                         <Book as ::catga::__private::Checkpointed>::restore_as::<::catga::MessagePack>(bytes)?;
                     ::core::result::Result::Ok(::core::option::Option::Some(state))
                 }
-                fn unsaved_struct(bytes: &[u8]) -> ::core::option::Option<&'static str> {
-                    <Book as ::catga::__private::Checkpointed>::unsaved_struct_as::<::catga::MessagePack>(bytes)
+                fn loss_in(bytes: &[u8]) -> ::core::option::Option<::catga::__private::Loss> {
+                    <Book as ::catga::__private::Checkpointed>::loss_as::<::catga::MessagePack>(bytes)
                 }
                 fn streaming_steps() -> ::core::option::Option<::catga::__private::Streaming<Self>> {
                     <Book as ::catga::__private::Checkpointed>::streaming_as::<::catga::MessagePack>()

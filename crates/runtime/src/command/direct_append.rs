@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use catga_core::{
-    Condition, Context, Fault, FaultCode, IMPORTED_TAG, NewEvent, Offset, Outcome, StreamName,
-    StreamPlace, Tag, Timestamp, payload_hash,
+    Condition, Context, Fault, FaultCode, IMPORTED_TAG, IndexCheck, NewEvent, Offset, Outcome,
+    StreamName, StreamPlace, Tag, Timestamp, payload_hash,
 };
 
 use super::Commands;
@@ -34,6 +34,8 @@ pub(crate) struct DirectAppend {
     /// Where in a stream the first of the `events` may stand: for example, only at the start, if it creates the
     /// aggregate. `None` while there are no events.
     first_place: Option<StreamPlace>,
+    /// Some if the aggregate has indexes.
+    pub(crate) index_check: Option<IndexCheck>,
     /// The version that the stream must have before the append. Zero requires a new stream, and `None` accepts any.
     pub(crate) expected: Option<u64>,
     /// The original time, if the events are imported.
@@ -200,6 +202,9 @@ impl DirectAppend {
             }
             (_, expected) => expected,
         };
+        if let Some(check) = self.index_check {
+            commands.check_indexes(&self.events, check, context, call.at).await?;
+        }
         conditions.push(not_ended(stream));
         match required_version {
             Some(0) => conditions.push(Condition::StreamAbsent { stream: stream.clone() }),

@@ -61,6 +61,11 @@ pub(crate) async fn from_tx<A: Author>(
         tx.with_staged(|staged| rule.admit_staged(staged)).map_err(A::not_admitted)?;
     }
 
+    // Index methods: a state for which one panics would make the lists of all callers fail.
+    if run.has_succeeded && tx.changes_indexes() {
+        Box::pin(rules::check_indexes_in_time(run, tx)).await.map_err(A::not_admitted)?;
+    }
+
     author.admit_tx(tx).await?;
 
     // Replaced sends: a named send takes the place of the waiting send of that name. Look up the old send's cause (the

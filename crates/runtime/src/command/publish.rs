@@ -4,8 +4,8 @@
 //! The `request` functions commit writes for an operator or for the runtime itself, such as the record of a pause.
 
 use catga_core::{
-    Condition, Context, Event, EventIdentity, Fault, FaultCode, NO_CONTEXT, NewEvent, Offset,
-    Outcome, Source, StreamPlace, count_side_effects, new_event,
+    Condition, Context, Event, EventIdentity, Fault, FaultCode, IndexCheck, MessageId, NO_CONTEXT,
+    NewEvent, Offset, Outcome, Source, StreamPlace, Timestamp, Tx, count_side_effects, new_event,
 };
 use catga_engine::RecordWrite;
 use catga_host::BoxFuture;
@@ -23,7 +23,39 @@ impl Commands {
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
+        if let Some(check) = E::INDEX_CHECK {
+            let context = Context::current();
+            let now = Timestamp::from_millis(self.node.host.wall_ms());
+            self.check_indexes(std::slice::from_ref(&event), check, &context, now).await?;
+        }
         self.append_encoded(event, E::NAME, E::place_in_stream()).await
+    }
+
+    /// Fails if a fold or an index method would panic after `events`, which belong to one stream and have the time `at`.
+    pub(super) fn check_indexes<'a>(
+        &'a self,
+        events: &'a [NewEvent],
+        check: IndexCheck,
+        context: &'a Context,
+        at: Timestamp,
+    ) -> BoxFuture<'a, Result<(), Fault>> {
+        let node = &self.node;
+        let checked = async move {
+            let id = MessageId::default();
+            let incarnation = node.journal.incarnation();
+            let source = self.streams.clone();
+            let tx = Tx::new(id, incarnation, at, Offset::ZERO, context.clone(), source);
+            if tx.check_appended(events, check).await.is_ok() {
+                return Ok(());
+            }
+            // This node may lack an event that the new ones rely on.
+            node.confirmed_head(node.limits.deadline).await?;
+            // The panic may quote the state, which another tenant must not get.
+            self.streams.tenants.admit(&events[0].stream, context.tenant.as_deref()).await?;
+            tx.check_appended(events, check).await
+        };
+        let until = node.host.now() + node.limits.deadline;
+        Box::pin(async move { node.deadlines.by(until, checked).await.map_err(|_| too_late())? })
     }
 
     /// The part of [`append`](Self::append) that does not depend on the type of the event. The future is boxed, so that

@@ -6,7 +6,8 @@
 //! rebuilt, and whether a table may run.
 //!
 //! A view that is not rebuilt may get one of two findings:
-//! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them;
+//! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them. Its reads then
+//!   fail;
 //! - `view-unproven`, if it has a [`Doubt`]: a reason why a rebuild might give another state.
 //!
 //! The child modules, in reading order:
@@ -74,8 +75,8 @@ pub(crate) struct Provenance {
     pub(crate) forgotten: ForgottenEvents,
     /// False if the program declares that the view is complete without forgotten events.
     pub(crate) needs_forgotten: bool,
-    /// A description of the events that the view lacks. It is stored in the proof, so it survives restarts, and only a
-    /// rebuild clears it.
+    /// A description of the events that the view lacks. Reads fail while it is set. It is stored in the proof, so it
+    /// survives restarts, and only a rebuild clears it.
     pub(crate) lacks: Arc<OnceLock<String>>,
     /// The [key](Doubt::key) of the view's doubt. It is stored in the proof, and lasts until the view is rebuilt or the
     /// program accepts the doubt.

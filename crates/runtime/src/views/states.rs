@@ -36,7 +36,7 @@ use crate::history::events::caller_has_tx;
 /// # #[event(name = "order.placed", stream = Order, key = id)]
 /// # struct Placed { id: u64, customer: String }
 ///
-/// #[derive(Clone, Serialize, Deserialize)]
+/// #[derive(Clone, Debug, Serialize, Deserialize)]
 /// struct Order { id: u64, customer: String }
 ///
 /// #[aggregate(name = "order")]
@@ -68,10 +68,9 @@ use crate::history::events::caller_has_tx;
 /// copy may lack events. Use a projection or a table for those.
 ///
 /// # States that are not stored
-/// The indexes store no state that serde changes, or that exceeds 16 MiB. The node logs one warning, and folds the
-/// whole stream for each change and each list that has the state. The results stay right, but are slower. Derive
-/// `PartialEq` or `Debug` for the state, so that the node can compare it with its decoded copy. It prefers `PartialEq`,
-/// so an implementation by hand must compare all fields.
+/// The indexes store a state only if it is read back unchanged, and has at most 16 MiB. Derive `Debug` for it, by which
+/// the node checks that; it also uses `PartialEq` if there is one. For any other state, the node logs one warning, and
+/// folds the whole stream for each change and each list that has the state. The results stay right, but are slower.
 pub struct States<A> {
     source: StateSource,
     aggregate: PhantomData<fn() -> A>,
@@ -85,6 +84,7 @@ struct StateSource {
     /// `None` if each read is made for the tenant of the current call.
     scope: Option<TenantScope>,
     is_unguarded: bool,
+    accepts_incomplete: bool,
 }
 
 /// What all [`States`] of one aggregate share on a node.
@@ -112,7 +112,13 @@ impl DeclaredStates {
 
 impl<A: Aggregate> States<A> {
     pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates) -> Self {
-        let source = StateSource { node, declared, scope: None, is_unguarded: false };
+        let source = StateSource {
+            node,
+            declared,
+            scope: None,
+            is_unguarded: false,
+            accepts_incomplete: false,
+        };
         Self { source, aggregate: PhantomData }
     }
 
@@ -169,6 +175,14 @@ impl<A: Aggregate> States<A> {
         self.within(TenantScope::Of(Some(tenant.into())))
     }
 
+    /// Returns states whose lists leave out the streams that cannot be folded or indexed, and do not fail for them. Use
+    /// them for queries where a partial result is better than none.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        let source = StateSource { accepts_incomplete: true, ..self.source.clone() };
+        Self { source, aggregate: PhantomData }
+    }
+
     fn within(&self, scope: TenantScope) -> Self {
         let source = StateSource { scope: Some(scope), ..self.source.clone() };
         Self { source, aggregate: PhantomData }
@@ -197,7 +211,11 @@ impl StateSource {
         if node.peers.is_some() && !has_tx && !HandlerScope::is_query() {
             Box::pin(node.confirmed_head(node.limits.deadline)).await?;
         }
-        Ok(Caller { scope, needs_guard: !self.is_unguarded && has_tx })
+        Ok(Caller {
+            scope,
+            needs_guard: !self.is_unguarded && has_tx,
+            accepts_incomplete: self.accepts_incomplete,
+        })
     }
 }
 

@@ -38,7 +38,7 @@
 //! | `lag_limit`, `pace` | slow commands down to the speed of a table |
 //! | `audit` | checks that a new executable folds old events into the same statements as before |
 //! | `varying_sql`, `connection_use` | report SQL that produces different rows in each rebuild |
-//! | `outside_writes` | reports folds that write the tables of other programs |
+//! | `outside_writes` | refuses a rebuild whose folds write the tables of other programs |
 //! | `copies` | copies the file of a table for a backup or another node |
 //! | `watch` | takes the node out of service while it cannot write a table that a peer can write |
 

@@ -60,7 +60,7 @@ impl Given {
             }
             Err(Failure::Fault(fault)) => Err(Failure::Fault(fault)),
         };
-        let mut then = self.finish(&name, answer, tx);
+        let mut then = self.finish(&name, answer, tx).await;
         then.given.readers.fallback = Some(reader::<M>());
         then
     }
@@ -121,7 +121,7 @@ impl Given {
     ) -> Then<R, E> {
         let mut tx = self.tx();
         let answer = self.current_call().scope(async { function(&mut tx).await }).await;
-        self.finish("the function", answer, tx)
+        self.finish("the function", answer, tx).await
     }
 
     /// The given context as the current one. `tx.for_tenant` can change it, even if it is empty.
@@ -145,7 +145,15 @@ impl Given {
         Then { name: name.to_owned(), given: self.clone(), answer, staged, tenant }
     }
 
-    fn finish<R, E: DomainError>(&self, name: &str, answer: Answer<R, E>, tx: Tx) -> Then<R, E> {
+    async fn finish<R, E: DomainError>(
+        &self,
+        name: &str,
+        answer: Answer<R, E>,
+        tx: Tx,
+    ) -> Then<R, E> {
+        if answer.is_ok() {
+            tx.check_indexes(&self.past).await;
+        }
         let tenant = tx.context().tenant.clone();
         let (answer, staged) = self.settle(name, answer, tx);
         Then { tenant, ..self.then(name, answer, staged) }

@@ -23,7 +23,7 @@ struct Withdrawn {
     card: u32,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Card {
     number: u32,
     holder: Personal<String>,

@@ -36,7 +36,7 @@ struct Record(u64);
 struct RecordLong(u64);
 
 /// Counts all folded events, and those since the process started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 struct Count {
     all: u64,
     #[serde(skip_serializing_if = "always", default)]
@@ -48,6 +48,13 @@ const fn always<T>(_: &T) -> bool {
     true
 }
 
+/// Hides `here`, or the node would write no checkpoint.
+impl std::fmt::Debug for Count {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Count").field("all", &self.all).finish_non_exhaustive()
+    }
+}
+
 impl Count {
     fn up(&mut self) {
         self.all += 1;
@@ -55,7 +62,7 @@ impl Count {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct First(Count);
 
 #[projection(name = "visits", version = 1)]
@@ -65,7 +72,7 @@ impl First {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Second(Count);
 
 #[projection(name = "visits", version = 2)]
@@ -85,7 +92,7 @@ impl Unsaved {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Fragile(Count);
 
 #[projection(name = "visits", version = 1)]

@@ -55,7 +55,7 @@ impl Users {
     async fn register(&self, cmd: Register, tx: &mut Tx) -> Answer<bool> {
         let Register(user, name) = cmd;
         tx.require(Tag::new("name", &name));
-        if self.0.read(|names| names.0.contains(&name))? {
+        if self.0.even_if_incomplete().read(|names| names.0.contains(&name))? {
             return Ok(false);
         }
         let mut loaded = tx.open::<User>(&user).await?.emit(Named { user, name })?;

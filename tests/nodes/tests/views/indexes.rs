@@ -1,5 +1,6 @@
 //! Reading aggregates with `States`, and listing them by their indexes.
 
+mod before_commit;
 mod damage;
 mod failed_streams;
 mod get;

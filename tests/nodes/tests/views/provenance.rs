@@ -52,7 +52,9 @@ async fn release<P: Projection>(
         Ledger::default()
     });
     let node = builder.start().await.expect("it starts");
-    let found = (view.recv().expect("a view").read(read).expect("readable"), findings(&node));
+    let view = view.recv().expect("a view");
+    let found = (view.even_if_incomplete().read(read).expect("readable"), findings(&node));
+    assert_eq!(view.read(read).is_err(), found.1.contains(&"view-incomplete"), "{found:?}");
     if !ops.is_empty() {
         change(&node, 1, ops).await.expect("changed");
         host.sleep(2 * MINUTE).await;

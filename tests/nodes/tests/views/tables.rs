@@ -159,7 +159,7 @@ macro_rules! shop {
 
             async fn sell_first(&self, cmd: SellFirst, tx: &mut Tx) -> Answer<()> {
                 let sql = "select pieces from sales where sku = $1";
-                if self.sales.row::<i64>(sql, (&cmd.sku,)).await?.is_none() {
+                if self.sales.even_if_incomplete().row::<i64>(sql, (&cmd.sku,)).await?.is_none() {
                     tx.require(Tag::new("sku", &cmd.sku));
                     tx.append(Sold { sku: cmd.sku, cents: 1 });
                 }

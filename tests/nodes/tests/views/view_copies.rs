@@ -83,7 +83,7 @@ struct Reports(View<Sales>);
 #[service]
 impl Reports {
     async fn buyers(&self, _query: GetBuyers) -> Answer<Vec<Personal<String>>> {
-        Ok(self.0.read(|sales| sales.0.clone())?)
+        Ok(self.0.even_if_incomplete().read(|sales| sales.0.clone())?)
     }
 }
 

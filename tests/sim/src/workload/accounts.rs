@@ -78,7 +78,7 @@ pub(crate) struct Earned {
     pub(crate) account: u64,
 }
 
-#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub(crate) number: u64,
     pub(crate) cents: i64,
@@ -100,6 +100,12 @@ impl From<()> for Origin {
 
 impl From<Origin> for () {
     fn from(_: Origin) {}
+}
+
+impl std::fmt::Debug for Origin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Origin")
+    }
 }
 
 impl PartialEq for Origin {

@@ -128,9 +128,7 @@ impl Lists {
         if listing.is_reversed {
             list = list.rev();
         }
-        if after.is_none() {
-            list = list.skip(listing.skip);
-        }
+        list = list.skip(listing.skip);
 
         // This read comes first, since the others wait until the indexes are current.
         let account = of_both.get(&listing.account).await?.map(shown);

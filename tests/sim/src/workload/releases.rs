@@ -67,6 +67,6 @@ fn insert(token: u64, account: u64, cents: i64) -> Rows {
 async fn sums_of<T: catga::TableProjection>(table: Option<&Table<T>>) -> Answer<Sums> {
     let table = table.ok_or_else(|| Fault::invalid("this run has no tables"))?;
     let sql = "select account, count(*), sum(cents) from entries group by account";
-    let rows: Vec<(u64, u64, i64)> = table.rows(sql, ()).await?;
+    let rows: Vec<(u64, u64, i64)> = table.even_if_incomplete().rows(sql, ()).await?;
     Ok(Sums(rows.into_iter().map(|(account, count, cents)| (account, (count, cents))).collect()))
 }

@@ -144,7 +144,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Book(BTreeMap<OrderId, Order>);
 
 // The state has new fields, so each node rebuilds the projection from the history.

@@ -76,7 +76,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Book(BTreeMap<OrderId, Order>);
 
 #[projection(name = "orders", version = 1)]

@@ -277,8 +277,8 @@ findings! {
         StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without an append condition";
         /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
         StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
-        /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
-        /// rebuild would repeat that.
+        /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
+        /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
         /// Background work records the tag of an [append condition](../reference/service-rules.md#guards) later,
         /// without that condition.

@@ -23,6 +23,20 @@ pub(super) async fn check_begun_in_time(
     }
 }
 
+/// Runs the index methods of the aggregates that `tx` changes, which may have to read a stream. A panic becomes the
+/// fault of `tx`.
+pub(super) async fn check_indexes_in_time(run: &HandlerRun<'_>, tx: &Tx) -> Result<(), Fault> {
+    // The source of `tx` would wait for the commands that queue at the stream.
+    let check = tx.check_indexes(&*run.commands.streams);
+    match run.until {
+        Some(until) => {
+            run.commands.node.deadlines.by(until, check).await.map_err(|_| too_late())?
+        }
+        None => check.await,
+    }
+    Ok(())
+}
+
 /// Gives the named sends of `tx` their stored names. For each waiting send that they replace, finds the event or
 /// command that caused it.
 pub(super) async fn find_replaced(

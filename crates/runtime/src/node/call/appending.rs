@@ -77,6 +77,7 @@ impl<'a, S> Appending<'a, S> {
     pub fn and<E: StreamEvent<Stream = S>>(mut self, events: impl IntoIterator<Item = E>) -> Self {
         self.node.commands.streams.note_appended(EventIdentity::of::<E>());
         self.append = self.append.and_then(|mut append| {
+            append.index_check = E::INDEX_CHECK;
             for event in events {
                 append.push(new_event(&event)?.0, E::place_in_stream())?;
             }

@@ -4,7 +4,8 @@
 //! entries that differ. For example, an order that is placed and cancelled within one page never enters the list of
 //! open orders.
 //!
-//! A stream that cannot be folded or indexed does not stop the others. Its record says why it has failed.
+//! A stream that cannot be folded or indexed leaves the indexes, and the others go on. Its record says why it has
+//! failed, and the lists that may lack it fail.
 
 use bytes::Bytes;
 use catga_core::{Boundary, Fault, RecordedEvent, StreamName};
@@ -142,8 +143,6 @@ impl<'a> Batch<'a> {
             }
             Err(Unfolded::Failed(reason)) => {
                 record.entries = entries(&record, vec![vec![FAILED_STREAMS]], former_entries);
-                let of_indexes = former_entries.iter().filter(|entry| entry[0] != FAILED_STREAMS);
-                record.entries.extend(of_indexes.cloned());
                 record.failure = Some(reason);
             }
             Err(Unfolded::Outage(fault)) => return Err(fault),

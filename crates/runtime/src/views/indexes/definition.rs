@@ -117,7 +117,7 @@ impl Definition {
         // The slow way also has a second encoding for some types, and says what is wrong with a state.
         let encoded = match further {
             Some(encoded) => encoded,
-            None => caught("serde", || codec.encode(&**state))?,
+            None => caught("serde", || codec.snapshots.encode(&**state))?,
         };
         self.has_encoded.store(true, Ordering::Relaxed);
         if encoded.len() > STATE_BYTES_MAX {

@@ -22,7 +22,7 @@ use tokio::sync::Notify;
 
 use super::batch::Batch;
 use super::definition::{AnyState, Definition};
-use super::layout::{self, FAILED_STREAMS, StreamRecord};
+use super::layout::{self, FAILED_STREAMS, NO_TENANT, StreamRecord};
 use super::slots::Origin;
 use crate::base::race::{unless, yield_now};
 use crate::base::stamp::stamp;
@@ -67,6 +67,8 @@ pub(super) struct Generation {
     is_save_failing: AtomicBool,
     /// Describes the streams that have failed, if there are any.
     pub(super) failed_streams: Mutex<Option<String>>,
+    /// Set before the store has a failed stream, and never cleared. Until then, a list need not look for one.
+    may_have_failed_streams: AtomicBool,
     /// Set if folding has ended the process at several starts in a row.
     pub(super) stopped: OnceLock<Fault>,
     /// Lets the log warn only once of states that cannot be stored.
@@ -94,6 +96,7 @@ impl Generation {
             has_saved: Notify::new(),
             is_save_failing: AtomicBool::new(false),
             failed_streams: Mutex::default(),
+            may_have_failed_streams: AtomicBool::new(false),
             stopped: OnceLock::new(),
             unstored_warning: Once::new(),
         }
@@ -204,6 +207,7 @@ impl Generation {
             page = read_page(limit).await?;
         };
 
+        self.may_have_failed_streams.fetch_or(batch.has_failed_stream, Ordering::AcqRel);
         self.store.write(batch.changes, page.upto).map_err(|error| self.store_fault(&error))?;
         if batch.has_failed_stream {
             self.note_failed_streams(commands, work).await;
@@ -234,8 +238,7 @@ impl Generation {
     /// Updates [`failed_streams`](Self::failed_streams) from the store.
     fn describe_failed_streams(&self) -> Result<(), Fault> {
         let snapshot = self.store.snapshot();
-        let prefix = layout::entry_prefix(FAILED_STREAMS, None);
-        let range = KeyRange { prefix, from: Vec::new(), to: vec![AFTER_ALL_KEYS] };
+        let range = whole_index(FAILED_STREAMS, None);
         let read = || {
             let first = snapshot.scan(range.clone(), Direction::Ascending, 0)?.next_entry()?;
             Ok((snapshot.count(&range)?, first))
@@ -244,6 +247,7 @@ impl Generation {
 
         let mut description = None;
         if let Some(entry) = first {
+            self.may_have_failed_streams.store(true, Ordering::Release);
             let stream = self.definition.stream_of(&entry.value);
             let record = self.record(&snapshot, &entry.value)?;
             let reason = record.and_then(|record| record.failure).unwrap_or_default();
@@ -251,6 +255,30 @@ impl Generation {
         }
         *self.failed_streams.lock() = description;
         Ok(())
+    }
+
+    /// True if a stream has failed that may belong in the lists of `tenant`, or else in those of all callers.
+    pub(super) fn lacks_streams(
+        &self,
+        snapshot: &Snapshot,
+        tenant: Option<&str>,
+    ) -> Result<bool, Fault> {
+        if !self.may_have_failed_streams.load(Ordering::Acquire) {
+            return Ok(false);
+        }
+        let has_failed = |scope| self.has_entries(snapshot, FAILED_STREAMS, scope);
+        Ok(has_failed(tenant)? || (tenant.is_some() && has_failed(Some(NO_TENANT))?))
+    }
+
+    /// True if the index `number` has an entry in the scope of `tenant`, or else of all callers.
+    pub(super) fn has_entries(
+        &self,
+        snapshot: &Snapshot,
+        number: u8,
+        tenant: Option<&str>,
+    ) -> Result<bool, Fault> {
+        let count = snapshot.count(&whole_index(number, tenant));
+        Ok(count.map_err(|error| self.store_fault(&error))? > 0)
     }
 
     fn needs_save(&self) -> bool {
@@ -347,4 +375,9 @@ impl Generation {
         self.retire();
         Fault::new(FaultCode::PositionNotReached, message)
     }
+}
+
+fn whole_index(number: u8, tenant: Option<&str>) -> KeyRange {
+    let prefix = layout::entry_prefix(number, tenant);
+    KeyRange { prefix, from: Vec::new(), to: vec![AFTER_ALL_KEYS] }
 }

@@ -58,7 +58,7 @@ pub(super) struct StreamRecord {
     /// The encoded state. `None` if it would be decoded as another state; a reader then folds the stream.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub(super) state: Option<Bytes>,
-    /// Why the stream cannot be folded or indexed. It then keeps its former entries, and reading one of them fails.
+    /// Why the stream cannot be folded or indexed. Its only entry is then that of [`FAILED_STREAMS`].
     #[prost(string, optional, tag = "6")]
     pub(super) failure: Option<String>,
 }

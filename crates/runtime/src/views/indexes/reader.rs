@@ -11,7 +11,7 @@ use catga_journal::store::{Direction, KeyRange, Snapshot};
 use super::Indexer;
 use super::definition::AnyState;
 use super::generation::Generation;
-use super::layout;
+use super::layout::{self, NO_TENANT};
 use crate::base::race::yield_now;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
@@ -31,7 +31,10 @@ pub(crate) struct Selection {
     /// The bounds of what follows those parts. A bound includes or excludes all values that begin with it.
     pub(crate) from: Bound<Vec<u8>>,
     pub(crate) to: Bound<Vec<u8>>,
+    /// True if the bounds are times. A query may compute those from the clock, so they may move between pages.
+    pub(crate) has_time_bounds: bool,
     pub(crate) direction: Direction,
+    /// How many entries are left out before the first page.
     pub(crate) skip: u64,
 }
 
@@ -48,6 +51,8 @@ pub(crate) struct Caller {
     pub(crate) scope: TenantScope,
     /// True if the caller has a `Tx`, and relies on `Tx::require` to guard its decision.
     pub(crate) needs_guard: bool,
+    /// True if a list may lack the streams that have failed.
+    pub(crate) accepts_incomplete: bool,
 }
 
 /// A selection within the current contents of the store.
@@ -55,8 +60,11 @@ pub(crate) struct Reader {
     generation: Arc<Generation>,
     snapshot: Snapshot,
     range: KeyRange,
-    /// The bytes with which each cursor of the index begins.
+    skip: u64,
+    /// The bytes with which each cursor of the selection begins.
     cursor_mark: [u8; 4],
+    /// The bytes with which the cursors of earlier releases begin, which name only the index.
+    former_mark: [u8; 4],
 }
 
 impl Indexer {
@@ -103,15 +111,6 @@ impl Indexer {
                 break (generation, snapshot);
             }
         };
-        let category = self.definition.category;
-        if caller.needs_guard && generation.failed_streams.lock().is_some() {
-            let message = format!(
-                "the indexes of `{category}` lack a stream that cannot be folded, so `Tx::require` cannot guard a \
-                 decision by their lists; `/health` names the stream"
-            );
-            return Err(Fault::new(FaultCode::ProjectionQuarantined, message));
-        }
-
         let mut numbered = self.definition.indexing.methods.iter().zip(1..);
         let (method, number) = numbered
             .find(|(method, _)| method.name == selection.index)
@@ -121,31 +120,44 @@ impl Indexer {
             commands.streams.tenants.admit_listing(&caller.scope)?;
             tenant = caller.scope.tenant();
         }
-        if tenant.is_some() {
-            self.check_all_owned(&generation, &snapshot, number)?;
+        let category = self.definition.category;
+        // The list of any tenant might lack a stream without an owner.
+        if tenant.is_some() && generation.has_entries(&snapshot, number, Some(NO_TENANT))? {
+            return Err(unowned_streams(category));
         }
-        let prefix = layout::entry_prefix(number, tenant);
+        if (caller.needs_guard || !caller.accepts_incomplete)
+            && generation.lacks_streams(&snapshot, tenant)?
+        {
+            return Err(lacks_streams(category, caller));
+        }
+        let range = selection.key_range(layout::entry_prefix(number, tenant));
 
         // A cursor has no meaning in the journal of another shard, or after a change of the index method.
         let incarnation = commands.node.journal.incarnation();
         let mut description = format!("{incarnation} {category} {} ", method.source_hash);
         (method.describe)(&mut description);
-        let cursor_mark = (payload_hash(description.as_bytes()) as u32).to_be_bytes();
-        Ok(Reader { generation, snapshot, range: selection.key_range(prefix), cursor_mark })
+        let former_mark = mark(description.as_bytes());
+        let cursor_mark = mark(&selection.describe(description.into_bytes(), tenant));
+        Ok(Reader { generation, snapshot, range, skip: selection.skip, cursor_mark, former_mark })
     }
+}
 
-    /// Fails if the index `number` has a stream without a tenant, since the list of any tenant might lack it.
-    fn check_all_owned(
-        &self,
-        generation: &Generation,
-        snapshot: &Snapshot,
-        number: u8,
-    ) -> Result<(), Fault> {
-        let prefix = layout::entry_prefix(number, Some(layout::NO_TENANT));
-        let range = KeyRange { prefix, from: Vec::new(), to: vec![AFTER_ALL_KEYS] };
-        let count = snapshot.count(&range).map_err(|error| generation.store_fault(&error))?;
-        if count == 0 { Ok(()) } else { Err(unowned_streams(self.definition.category)) }
+fn mark(description: &[u8]) -> [u8; 4] {
+    (payload_hash(description) as u32).to_be_bytes()
+}
+
+/// The fault of a list while a stream of the aggregate `category` has failed.
+#[cold]
+fn lacks_streams(category: &str, caller: &Caller) -> Fault {
+    let what =
+        format!("the indexes of `{category}` lack a stream that cannot be folded or indexed");
+    if !caller.accepts_incomplete {
+        return Fault::incomplete(format_args!("{what}"));
     }
+    let message = format!(
+        "{what}, so no condition can guard a decision by their lists; if it needs none, read through `.unguarded()`"
+    );
+    Fault::new(FaultCode::ProjectionQuarantined, message)
 }
 
 impl Selection {
@@ -156,9 +168,27 @@ impl Selection {
             equal: Vec::new(),
             from: Bound::Unbounded,
             to: Bound::Unbounded,
+            has_time_bounds: false,
             direction: Direction::Ascending,
             skip: 0,
         }
+    }
+
+    /// Appends to `description` all that distinguishes this list of `tenant` from other lists of its index.
+    fn describe(&self, mut description: Vec<u8>, tenant: Option<&str>) -> Vec<u8> {
+        description.push(u8::from(matches!(self.direction, Direction::Descending)));
+        let mut add = |part: &[u8]| {
+            description.extend((part.len() as u64).to_be_bytes());
+            description.extend(part);
+        };
+        add(tenant.unwrap_or_default().as_bytes());
+        add(&self.equal);
+        if !self.has_time_bounds {
+            let KeyRange { from, to, .. } = self.key_range(Vec::new());
+            add(&from);
+            add(&to);
+        }
+        description
     }
 
     fn key_range(&self, prefix: Vec<u8>) -> KeyRange {
@@ -190,13 +220,23 @@ impl Reader {
         selection: &Selection,
     ) -> Result<(), Fault> {
         let cursor = hex::decode(cursor.trim()).unwrap_or_default();
-        let place = cursor.strip_prefix(&self.cursor_mark);
-        let Some(place) = place.filter(|place| place.starts_with(&selection.equal)) else {
+        let marks = [self.cursor_mark, self.former_mark];
+        let place = marks.iter().find_map(|mark| cursor.strip_prefix(mark));
+        let KeyRange { from, to, .. } = &mut self.range;
+        // A cursor beyond the end of the list would hide all of it.
+        let is_before_end = |place: &[u8]| match selection.direction {
+            Direction::Ascending => place < to.as_slice(),
+            Direction::Descending => place >= from.as_slice(),
+        };
+        let place =
+            place.filter(|place| place.starts_with(&selection.equal) && is_before_end(place));
+        let Some(place) = place else {
             return Err(Fault::invalid(
                 "the cursor `after` is not from this list; begin with the first page",
             ));
         };
-        let KeyRange { from, to, .. } = &mut self.range;
+        // The first page has skipped these entries.
+        self.skip = 0;
         match selection.direction {
             Direction::Ascending => *from = [place, &[AFTER_ALL_KEYS]].concat().max(from.clone()),
             Direction::Descending => *to = place.to_vec().min(to.clone()),
@@ -212,7 +252,7 @@ impl Reader {
         limit: ReadLimit,
     ) -> Result<Paged<AnyState>, Fault> {
         let store_fault = |error| self.generation.store_fault(&error);
-        let scan = self.snapshot.scan(self.range.clone(), selection.direction, selection.skip);
+        let scan = self.snapshot.scan(self.range.clone(), selection.direction, self.skip);
         let mut scan = scan.map_err(store_fault)?;
 
         let mut items = Vec::new();
@@ -243,11 +283,6 @@ impl Reader {
         let Some(record) = generation.record(&self.snapshot, key)? else {
             return Err(generation.damaged(&format_args!("the entry of {stream} has no record")));
         };
-        if let Some(reason) = &record.failure {
-            let message = format!("the list has stream {stream}, which cannot be read: {reason}");
-            return Err(Fault::new(FaultCode::Unreadable, message));
-        }
-
         match generation.state_of(&*commands.node.journal, &stream, &record).await {
             Ok(state) => Ok((state, record.state.map_or(0, |state| state.len()))),
             Err(StateError::Fault(fault)) => Err(fault),

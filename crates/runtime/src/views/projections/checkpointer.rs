@@ -59,9 +59,6 @@ pub(super) struct Checkpointer {
     pub(super) is_view_inherited: AtomicBool,
     /// True while the state in the last checkpoint on disk is inherited.
     is_checkpoint_inherited: AtomicBool,
-    /// True once a checkpoint has decoded to a different state than the one that was written. It stays true, since
-    /// later checkpoints may be made from that one.
-    is_lossy: AtomicBool,
     /// False once a state that was *streamed* (encoded straight into its file) could not be decoded from that file. For
     /// example, the state's type may need another encoding, or its `Deserialize` may borrow from the input. Later
     /// checkpoints are then encoded in memory.
@@ -82,8 +79,8 @@ pub(super) struct Checkpointer {
     is_unsupported: AtomicBool,
     /// `None` unless the last attempt to write a checkpoint has failed.
     failures: Mutex<Option<Failures>>,
-    /// Why the program's code cannot encode or restore the state. A retry would not help, so this is reported as a
-    /// finding after the first failure.
+    /// Why the program's code cannot encode the state, or restore it unchanged. A retry would not help, so this is
+    /// reported as a finding after the first failure.
     state_error: Mutex<Option<String>>,
 }
 
@@ -122,7 +119,6 @@ impl Checkpointer {
             build,
             is_view_inherited: AtomicBool::new(is_inherited),
             is_checkpoint_inherited: AtomicBool::new(is_inherited),
-            is_lossy: AtomicBool::new(false),
             can_stream: AtomicBool::new(true),
             has_refold_copy: AtomicBool::new(false),
             state_bytes: AtomicU64::new(state_bytes),

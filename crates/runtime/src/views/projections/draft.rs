@@ -1,4 +1,4 @@
-//! Writes a state into the file of a new checkpoint, and checks that the state can be read back.
+//! Writes a state into the file of a new checkpoint, and checks that the same state is read back.
 //!
 //! This takes two steps: the state is encoded into a [`Draft`], and [`Draft::finish`] completes the file. If the caller
 //! has encoded a temporary copy of the state, it drops that copy between the steps. So the check of a large state needs
@@ -6,7 +6,7 @@
 
 use std::io::{BufWriter, Write};
 
-use catga_core::Offset;
+use catga_core::{Loss, Offset};
 use catga_journal::observed::Probe;
 use catga_journal::segment::{FileKind, PayloadWriter};
 
@@ -19,8 +19,7 @@ use crate::views::panics::unless_panicked;
 
 /// An encoded state whose checkpoint file is not complete yet.
 pub(super) enum Draft {
-    /// The bytes are in memory. Any check that they decode to the same state was made while encoding, and `is_faithful`
-    /// has the result.
+    /// The bytes are in memory, and were read back while encoding.
     Encoded(EncodedState),
     /// The bytes are in an unfinished file, and have not been read back yet.
     Streamed {
@@ -32,21 +31,21 @@ pub(super) enum Draft {
     },
 }
 
-/// A complete and synced file, which can replace the last checkpoint.
-pub(super) struct FinishedFile {
-    pub(super) file: PayloadWriter,
-    /// True if the file decodes to a different state than the one that was written, as with a field that serde skips.
-    /// Also true if an earlier checkpoint was lossy, since this state may have been restored from that checkpoint.
-    pub(super) is_lossy: bool,
-    /// True if the file is lossy, and a starting node can tell from the bytes alone that a field is missing.
-    pub(super) shows_loss: bool,
+/// What has become of a draft.
+pub(super) enum Finished {
+    /// A complete and synced file, which can replace the last checkpoint.
+    File(Box<PayloadWriter>),
+    /// The file might decode to another state, so it must not become the checkpoint.
+    Lossy(Loss),
+    /// A streamed state cannot be decoded from the file, or serde sees other values in the decoded state.
+    NotStreamable,
 }
 
 /// What was found when a streamed state was decoded again.
 struct ReadBack {
     hashes: Hashes,
-    /// True if the state has a field that the file lacks.
-    has_unsaved_field: bool,
+    /// What the state may have lost, as far as its layout shows.
+    loss: Option<Loss>,
 }
 
 impl Draft {
@@ -87,32 +86,30 @@ impl Draft {
         }
     }
 
-    /// Completes and syncs the file. Returns `None` if a streamed state cannot be decoded from the file, or if serde
-    /// sees other values in the decoded state. Blocks.
+    /// Completes and syncs the file, and checks it. Blocks.
     ///
     /// `cell` only supplies the projection's decoder; its state is not used. `stamp` is a
-    /// [hash](crate::base::stamp::stamp) that identifies the effect at the draft's offset. `was_lossy` is true if an
-    /// earlier checkpoint was lossy.
+    /// [hash](crate::base::stamp::stamp) that identifies the effect at the draft's offset.
     pub(super) async fn finish(
         self,
         cell: &dyn ErasedProjection,
         store: &ViewStore,
         key: &CheckpointKey,
         stamp: Option<u64>,
-        was_lossy: bool,
-    ) -> Result<Option<FinishedFile>, String> {
+    ) -> Result<Finished, String> {
         let header = (self.offset().0, stamp.unwrap_or(0));
         match self {
-            Self::Encoded(EncodedState { bytes, is_faithful, .. }) => {
+            Self::Encoded(EncodedState { bytes, has_same_debug, .. }) => {
+                let of_layout = unless_panicked(|| cell.loss_in(&bytes));
+                if let Some(loss) = Loss::judge(of_layout, has_same_debug) {
+                    return Ok(Finished::Lossy(loss));
+                }
+
                 let mut file = store.create(key).await.map_err(|error| error.to_string())?;
                 // If this write fails, `finish` returns the error.
                 let _ = file.write_all(&bytes);
                 file.finish(FileKind::View, header).await.map_err(|error| error.to_string())?;
-
-                let is_lossy = was_lossy || !is_faithful;
-                let shows_loss =
-                    is_lossy && unless_panicked(|| cell.unsaved_struct(&bytes)).is_some();
-                Ok(Some(FinishedFile { file, is_lossy, shows_loss }))
+                Ok(Finished::File(Box::new(file)))
             }
             Self::Streamed { mut file, hashes: written, .. } => {
                 file.finish(FileKind::View, header).await.map_err(|error| error.to_string())?;
@@ -120,13 +117,11 @@ impl Draft {
                 let read = read_back(cell, store, key).map_err(|error| error.to_string())?;
                 let read = read.filter(|read| read.hashes.value == written.value);
                 Probe::WroteStreamedState.report_if(read.is_some());
-                let Some(read) = read else { return Ok(None) };
+                let Some(read) = read else { return Ok(Finished::NotStreamable) };
 
-                // At this point the written and the decoded state look the same to serde. If their `Debug` outputs
-                // differ, serde has skipped or converted a value.
-                let is_lossy = was_lossy || read.hashes.debug != written.debug;
-                let shows_loss = is_lossy && read.has_unsaved_field;
-                Ok(Some(FinishedFile { file: *file, is_lossy, shows_loss }))
+                let has_same_debug = written.debug.map(|debug| read.hashes.debug == Some(debug));
+                let loss = Loss::judge(read.loss, has_same_debug);
+                Ok(loss.map_or(Finished::File(file), Finished::Lossy))
             }
         }
     }
@@ -142,5 +137,5 @@ fn read_back(
     let Some(file) = store.open_new(key)? else { return Ok(None) };
     let Some(decoded) = decode_streamed(cell, file)? else { return Ok(None) };
     let Some(hashes) = unless_panicked(|| decoded.copy.hashes()) else { return Ok(None) };
-    Ok(Some(ReadBack { hashes, has_unsaved_field: decoded.unsaved_struct.is_some() }))
+    Ok(Some(ReadBack { hashes, loss: decoded.loss }))
 }

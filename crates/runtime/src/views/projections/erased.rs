@@ -11,8 +11,8 @@ use std::any::Any;
 use std::io::{self, Read, Write};
 
 use catga_core::{
-    DecodeError, EncodeError, Offset, Position, Projection, Quarantined, RecordedEvent, Streaming,
-    ViewCell,
+    DecodeError, EncodeError, Loss, Offset, Position, Projection, Quarantined, RecordedEvent,
+    Streaming, ViewCell,
 };
 
 use crate::views::panics::caught;
@@ -38,9 +38,8 @@ pub(super) trait ErasedProjection: Any + Send + Sync {
     /// not support checkpoints.
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError>;
 
-    /// Looks for a field of the state that is missing from the encoded `bytes`, such as one with `#[serde(skip)]`.
-    /// Returns the name of the field's struct.
-    fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str>;
+    /// What the state in the encoded `bytes` may have lost, such as a field with `#[serde(skip)]`.
+    fn loss_in(&self, bytes: &[u8]) -> Option<Loss>;
 
     /// Exchanges the states of this cell and of `copy`, which must be a cell of the same projection. The offsets are
     /// not exchanged.
@@ -78,16 +77,16 @@ pub(super) struct EncodedState {
     /// The offset up to which the state is folded.
     pub(super) offset: Offset,
     pub(super) bytes: Vec<u8>,
-    /// False if `bytes` are known to decode to a different state, because the two have different `Debug` outputs.
-    pub(super) is_faithful: bool,
+    /// Whether `bytes` decode to a state with the same `Debug` output. `None` if the state does not implement `Debug`.
+    pub(super) has_same_debug: Option<bool>,
 }
 
 /// A state that was decoded from a stream of bytes.
 pub(super) struct DecodedState {
     /// A new cell with the state.
     pub(super) copy: Box<dyn ErasedProjection>,
-    /// If a field of the state was missing from the bytes, the name of that field's struct.
-    pub(super) unsaved_struct: Option<&'static str>,
+    /// What the state may have lost, as far as its layout shows.
+    pub(super) loss: Option<Loss>,
 }
 
 /// The hashes of a state. Two states are compared by their hashes, so that only one of them must be in memory.
@@ -126,15 +125,19 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
 
     fn save(&self) -> Result<Option<EncodedState>, EncodeError> {
         let saved = self.save_and_compare()?;
-        Ok(saved.map(|(offset, bytes, is_faithful)| EncodedState { offset, bytes, is_faithful }))
+        Ok(saved.map(|(offset, bytes, has_same_debug)| EncodedState {
+            offset,
+            bytes,
+            has_same_debug,
+        }))
     }
 
     fn restore(&self, offset: Offset, bytes: &[u8]) -> Result<bool, DecodeError> {
         ViewCell::restore(self, offset, bytes)
     }
 
-    fn unsaved_struct(&self, bytes: &[u8]) -> Option<&'static str> {
-        P::unsaved_struct(bytes)
+    fn loss_in(&self, bytes: &[u8]) -> Option<Loss> {
+        P::loss_in(bytes)
     }
 
     fn swap(&self, copy: &mut dyn Any) {
@@ -164,11 +167,11 @@ impl<P: Projection> ErasedProjection for ViewCell<P> {
 
     fn stream_from(&self, offset: Offset, bytes: &mut dyn Read) -> Option<DecodedState> {
         let steps = P::streaming_steps()?;
-        let (state, unsaved_struct) = (steps.read)(bytes).ok()?;
+        let (state, loss) = (steps.read)(bytes).ok()?;
         let copy: Box<dyn ErasedProjection> = Box::new(Self::new(state));
         // Folding no events only sets the offset.
         copy.fold(&[], offset).ok()?;
-        Some(DecodedState { copy, unsaved_struct })
+        Some(DecodedState { copy, loss })
     }
 
     fn hashes(&self) -> Option<Hashes> {

@@ -46,9 +46,11 @@ pub(crate) struct Projector {
 
 impl Projector {
     pub(crate) fn new<P: Projection>(cell: Arc<ViewCell<P>>) -> Self {
+        let mut provenance = Provenance::of_projection::<P>();
+        provenance.lacks = cell.lacks();
         Self {
             cell,
-            provenance: Arc::new(Provenance::of_projection::<P>()),
+            provenance: Arc::new(provenance),
             folded: Arc::default(),
             checkpointer: Arc::default(),
             is_refolding: Arc::default(),

@@ -6,7 +6,7 @@
 use std::io::BufReader;
 
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_core::{Loss, Offset};
 use catga_journal::observed::Probe;
 use catga_journal::segment::{PayloadReader, SegmentError};
 
@@ -69,21 +69,22 @@ impl StoredState {
     }
 
     /// Returns a doubt (a reason why the view may be wrong) if the checkpoint may not reproduce the state that was
-    /// saved:
+    /// saved. The checkpoint is then from a release with other fields, or from one that has stored such states:
     /// - A field is missing from the bytes, as with `#[serde(skip)]`.
     /// - A field has `serialize_with`, but no `deserialize_with`.
     /// - An `untagged` enum has variants that the bytes cannot tell apart.
     pub(super) fn encoding_doubt(&self, cell: &dyn ErasedProjection) -> Option<Doubt> {
-        let name = match &self.form {
-            Form::Encoded(bytes) => unless_panicked(|| cell.unsaved_struct(bytes))?,
-            Form::Decoded(decoded) => decoded.unsaved_struct?,
+        let loss = match &self.form {
+            Form::Encoded(bytes) => unless_panicked(|| cell.loss_in(bytes))?,
+            Form::Decoded(decoded) => decoded.loss?,
         };
-        Some(match name {
-            catga_core::CONVERTED_ONE_WAY => Doubt::ConvertedOneWay,
-            // `unsaved_struct` reports an enum by its path, such as `shop::Status`, and a struct by its bare name.
-            name if name.contains("::") => Doubt::AlikeVariants(name),
-            name => Doubt::UnsavedField(name),
-        })
+        match loss {
+            Loss::Field(name) => Some(Doubt::UnsavedField(name)),
+            Loss::Conversion => Some(Doubt::ConvertedOneWay),
+            Loss::Variant(name) => Some(Doubt::AlikeVariants(name)),
+            // Only the writer of the checkpoint had the state with which to compare it.
+            Loss::Difference | Loss::Unknown => None,
+        }
     }
 
     /// Returns a new cell (a projection's state with its offset) that holds this state, or `None` if the projection no

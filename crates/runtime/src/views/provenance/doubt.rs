@@ -36,8 +36,6 @@ pub(crate) enum Doubt {
     AlikeVariants(&'static str),
     /// The struct with this name has a field that the checkpoint lacks.
     UnsavedField(&'static str),
-    /// The state's `Debug` output changes when the state is written to a checkpoint and read back.
-    LossyCheckpoint,
     /// The view has read or skipped an event that may be of a different type with the same name (the finding
     /// `event-in-doubt`).
     DoubtedEvent,
@@ -70,9 +68,6 @@ impl Doubt {
             }
             Self::UnsavedField(name) => format!(
                 "`{name}` has a new field or one that serde skips, which its checkpoint lacks"
-            ),
-            Self::LossyCheckpoint => String::from(
-                "serde skips or converts a value that `Debug` shows, so its checkpoint differs from its state",
             ),
             Self::DoubtedEvent => "it has met an event that was `event-in-doubt`".into(),
             Self::OutOfOrder(Offset(effect)) => format!(
@@ -116,7 +111,6 @@ mod tests {
             (Doubt::ConvertedOneWay.key(), "8546d586"),
             (Doubt::AlikeVariants("a::Price").key(), "879bb5b6"),
             (Doubt::UnsavedField("Row").key(), "870040f9"),
-            (Doubt::LossyCheckpoint.key(), "eb740901"),
             (Doubt::DoubtedEvent.key(), "eab70e9f"),
             (Doubt::OutOfOrder(Offset(7)).key(), "ce4715c5"),
         ] {

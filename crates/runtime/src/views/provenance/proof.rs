@@ -61,6 +61,9 @@ pub(crate) struct Proof {
     /// The same digest, divided into ranges of offsets, oldest first. Ignored if `statements` is `None`.
     #[prost(message, repeated, tag = "17")]
     pub(crate) statement_ranges: Vec<StatementDigest>,
+    /// While a table folds the effects that are older than itself, the offset of the last of them. Otherwise zero.
+    #[prost(uint64, tag = "18")]
+    pub(crate) rebuilt_upto: u64,
 }
 
 impl Proof {

@@ -28,7 +28,8 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 /// An aggregate with several values is listed once for each value that is selected.
 ///
 /// Each read waits until the indexes have all that this node has applied. It fails with `position-not-reached` while
-/// they are being built, and with `unreadable` if it meets a stream that cannot be folded.
+/// they are being built, and with `projection-quarantined` while they [lack a stream](super::States::even_if_incomplete)
+/// that the caller might list.
 ///
 /// # Order
 /// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
@@ -47,7 +48,7 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 /// # #[derive(Event, Serialize, Deserialize)]
 /// # #[event(name = "order.placed", stream = Order, key = id)]
 /// # struct Placed { id: u64, customer: String, cents: u32 }
-/// # #[derive(Clone, Serialize, Deserialize)]
+/// # #[derive(Clone, Debug, Serialize, Deserialize)]
 /// # struct Order { customer: String, cents: u32 }
 /// #[aggregate(name = "order")]
 /// impl Order {
@@ -90,7 +91,8 @@ impl<A, Part, Rest> List<A, (Part, Rest)> {
     }
 
     /// Keeps the entries whose value, or next part, is in `range`, such as `..cutoff` or `10..=20`.
-    pub fn range(self, range: impl IndexRange<Key: IndexKey<Kind = Part>>) -> List<A, ()> {
+    pub fn range(mut self, range: impl IndexRange<Key: IndexKey<Kind = Part>>) -> List<A, ()> {
+        self.untyped.selection.has_time_bounds = has_times(&range);
         let (from, to) = range.ends();
         self.between(from.map(encoded), to.map(encoded))
     }
@@ -136,8 +138,8 @@ impl<A: Aggregate, Parts> List<A, Parts> {
         self
     }
 
-    /// Leaves out the first `entries` that a read would return, as for numbered pages. The cost hardly grows with their
-    /// number. Unlike a cursor, it shifts when entries are added or removed.
+    /// Leaves out the first `entries` of the list, as for numbered pages. The cost hardly grows with their number.
+    /// Unlike a cursor, it shifts when entries are added or removed. A [page](Self::page) after a cursor skips nothing.
     pub fn skip(mut self, entries: u64) -> Self {
         self.untyped.selection.skip = entries;
         self
@@ -149,7 +151,8 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     /// As with [`Page::of`], it has 1 to 1,000 aggregates whatever its limit. It also ends once it has 16 MiB.
     ///
     /// # Errors
-    /// `invalid-message` if [`after`](Page::after) is not from this list.
+    /// `invalid-message` if [`after`](Page::after) is not from this list: its index, tenant, values, range and
+    /// direction. Only the ends of a range of times may differ, since a query may compute them from the clock.
     pub async fn page(&self, page: &Page) -> Result<Paged<A>, Fault> {
         let limit = ReadLimit { states: page.limit.clamp(1, LIMIT_MAX), bytes: PAGE_BYTES_MAX };
         Ok(self.untyped.read(page.after.as_deref(), limit).await?.map(typed))
@@ -180,6 +183,12 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     pub async fn count(&self) -> Result<u64, Fault> {
         self.untyped.count().await
     }
+}
+
+fn has_times<R: IndexRange>(_range: &R) -> bool {
+    let mut description = String::new();
+    R::Key::describe(&mut description);
+    description.trim_start_matches('-') == "Timestamp;"
 }
 
 fn encoded(value: &impl IndexKey) -> Vec<u8> {

@@ -115,6 +115,10 @@ impl ReadTable for DeferredReader {
         self.table.stopped()
     }
 
+    fn lacking(&self) -> Option<&'static str> {
+        self.table.lacking()
+    }
+
     fn has_dead_letters(&self) -> bool {
         self.table.has_dead_letters()
     }

@@ -17,11 +17,14 @@ pub(super) struct WriteFailure {
 }
 
 /// Stores `transaction` together with `notes`, provided that the database is still at the position `stored`.
+///
+/// `refusal` is asked once the statements have run. If it gives a reason, nothing is stored.
 pub(super) async fn commit(
     store: &dyn TableStore,
     stored: Offset,
     transaction: &Transaction<'_>,
     notes: &[EncodedNote],
+    refusal: impl FnOnce() -> Option<String>,
 ) -> Result<(), WriteFailure> {
     let before_commit = |error| WriteFailure { error, is_at_commit: false };
 
@@ -34,6 +37,10 @@ pub(super) async fn commit(
         error => before_commit(error),
     })?;
     store.run(&transaction.statements).await.map_err(before_commit)?;
+    if let Some(reason) = refusal() {
+        abandon(store, stored).await.map_err(before_commit)?;
+        return Err(before_commit(TableError::Settings(reason)));
+    }
     store.commit_with(notes).await.map_err(|error| WriteFailure { error, is_at_commit: true })
 }
 
@@ -54,11 +61,15 @@ async fn begin(
         && let Some(stored_letters) = Notes::read(store, stored, known).await?.dead_letters
         && stored_letters.effects() != known.effects()
     {
-        // Abandon the open transaction. A store has no rollback, so replace the transaction with an empty one, and
-        // commit that to release the lock.
-        store.begin(stored, stored).await?;
-        store.commit().await?;
+        abandon(store, stored).await?;
         return Err(TableError::Fenced);
     }
     Ok(())
+}
+
+/// Abandons the open transaction. A store has no rollback, so this replaces the transaction with an empty one, and
+/// commits that to release the lock.
+async fn abandon(store: &dyn TableStore, stored: Offset) -> Result<(), TableError> {
+    store.begin(stored, stored).await?;
+    store.commit().await
 }

@@ -72,6 +72,8 @@ pub(crate) struct TableProjector {
     /// The offset after which the next batch begins. Unlike the watermark `table.folded`, this offset moves back if the
     /// database loses transactions.
     folded: Offset,
+    /// The effects up to this offset are older than the table, so a former table may have folded them.
+    rebuilt_upto: Offset,
     /// True while another node folds.
     is_standby: bool,
     progress: Progress,
@@ -99,6 +101,7 @@ impl TableProjector {
             filter,
             opened,
             folded: Offset::ZERO,
+            rebuilt_upto: Offset::ZERO,
             is_standby: false,
             progress: Progress::default(),
         }

@@ -201,6 +201,13 @@ impl ReadTable for TableState {
         self.stopped.get()
     }
 
+    fn lacking(&self) -> Option<&'static str> {
+        if self.dead_letters.lock().complete_upto().is_some() {
+            return Some("the rows of its dead letters");
+        }
+        self.provenance.lacks.get().map(|_| "events")
+    }
+
     fn has_dead_letters(&self) -> bool {
         // Despite its name, this method must return true only if the rows lack effects whose tags are unknown. Missing
         // effects with known tags are reported by `Gaps::lacks`.

@@ -80,7 +80,7 @@ impl Logins {
     }
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Log(Vec<Seen>, Vec<Noted>);
 
 #[projection(name = "log", version = 1)]

@@ -37,9 +37,15 @@ struct Greetings {
     counts: HashMap<String, u64>,
     #[serde(flatten)]
     last: Last,
-    /// Events folded since the start of the process. With `Debug`, a node would notice it and fold all events.
+    /// Events folded since the start of the process. `Debug` hides it, or the node would write no checkpoint.
     #[serde(skip)]
     here: u64,
+}
+
+impl std::fmt::Debug for Greetings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Greetings").field("counts", &self.counts).finish_non_exhaustive()
+    }
 }
 
 #[projection(name = "greetings", version = 1)]

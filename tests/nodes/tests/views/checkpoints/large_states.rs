@@ -76,7 +76,7 @@ fn a_projection_needs_at_most_twice_its_state() {
 }
 
 /// Is decoded as another value unless it can borrow its bytes.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Borrowing(Count, #[serde(deserialize_with = "borrowed")] String);
 
 fn borrowed<'de, D: Deserializer<'de>>(text: D) -> Result<String, D::Error> {

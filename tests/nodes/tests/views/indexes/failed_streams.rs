@@ -1,4 +1,4 @@
-//! A stream whose fold or index method panics.
+//! A stream whose fold or index method panics. Its commands know only `Order`, as those of a former release would.
 
 use std::cell::Cell;
 
@@ -63,17 +63,21 @@ async fn start_with(host: &Arc<VirtualHost>, bug: Bug) -> Node {
 }
 
 async fn check_incomplete(node: &Node) {
-    let of = |customer: &str| node.states::<Fragile>().by(Fragile::CUSTOMER).is(customer);
-    assert_eq!(listed!(of("ann")), [1, 3, 4, 5]);
-    let refusal = of("bob").first().await.expect_err("its state is not known");
-    assert_eq!(refusal.code(), FaultCode::Unreadable);
+    let orders = node.states::<Fragile>();
+    for customer in ["ann", "bob"] {
+        let list = orders.by(Fragile::CUSTOMER).is(customer);
+        let refusal = list.count().await.expect_err("order 2 may belong in any list");
+        assert_eq!(refusal.code(), FaultCode::ProjectionQuarantined);
+        assert!(refusal.message().contains("`.even_if_incomplete()`"), "{refusal}");
+    }
+    assert_eq!(listed!(orders.even_if_incomplete().by(Fragile::CUSTOMER)), [1, 3, 4, 5]);
     let message = finding(node, "view-incomplete").expect("the node says so");
     assert!(message.contains("order/2") && message.contains("an unlucky number"), "{message}");
     assert!(node.health().ready);
 }
 
 #[test]
-fn a_failed_stream_stops_no_other_and_the_next_executable_lists_it() {
+fn a_failed_stream_fails_lists_until_the_next_executable_folds_it() {
     for bug in [Bug::InFold, Bug::InIndex] {
         run_one_build(async |host| {
             let node = start_with(&host, bug).await;
@@ -110,5 +114,22 @@ fn a_corrected_state_ends_the_failure_of_an_index_method() {
         edit(&node, 2, Change::Cents(14)).await;
         assert_eq!(listed!(node.states::<Fragile>().by(Fragile::CUSTOMER).is("bob")), [2]);
         assert_eq!(findings(&node), NO_FINDINGS);
+    });
+}
+
+#[test]
+fn a_failed_stream_fails_no_list_of_another_tenant() {
+    run_one_build(async |host| {
+        BUG.set(Some(Bug::InIndex));
+        let node = start(&host, commands().aggregate::<Fragile>().separate_tenants()).await;
+        node.send(placing(1, "ann", 13)).tenant("north").await.expect("placed");
+        node.send(placing(2, "bob", 14)).tenant("south").await.expect("placed");
+
+        let orders = node.states::<Fragile>();
+        assert_eq!(listed!(orders.of_tenant("south").by(Fragile::CUSTOMER)), [2]);
+        for lacking in [orders.of_tenant("north"), orders.all_tenants()] {
+            let count = lacking.by(Fragile::CUSTOMER).count().await;
+            assert_eq!(count.map_err(|fault| fault.code()), Err(FaultCode::ProjectionQuarantined));
+        }
     });
 }

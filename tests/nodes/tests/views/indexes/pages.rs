@@ -40,14 +40,58 @@ fn writes_between_pages_neither_repeat_nor_hide_an_order() {
 }
 
 #[test]
-fn a_full_last_page_has_no_cursor_and_a_skip_begins_at_the_cursor() {
+fn a_skip_counts_once_and_a_full_last_page_has_no_cursor() {
     run(1, async |host| {
         let node = start_in_memory(&host, shop()).await;
         place_six(&node).await;
-        let list = node.states::<Order>().by(Order::CUSTOMER);
+        let list = node.states::<Order>().by(Order::CUSTOMER).skip(2);
         let first = list.page(&page_after(None, 2)).await.expect("a page");
-        let last = list.skip(2).page(&page_after(first.next, 2)).await.expect("a page");
+        assert_eq!(ids(&first.items), [3, 4]);
+        let last = list.page(&page_after(first.next, 2)).await.expect("a page");
         assert_eq!((ids(&last.items), last.next), (vec![5, 6], None));
+    });
+}
+
+#[test]
+fn a_cursor_belongs_to_its_prefix_its_range_and_its_direction() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, shop()).await;
+        place_four(&node).await;
+        let all = || node.states::<Order>().by(Order::CUSTOMER);
+        let first = all().prefix("an").page(&page_after(None, 1)).await.expect("a page");
+        let second = page_after(first.next, 9);
+        assert_eq!(ids(&all().prefix("an").page(&second).await.expect("a page").items), [3, 4]);
+        for refusal in [
+            all().page(&second).await,
+            all().prefix("a").page(&second).await,
+            all().range("a".."c").page(&second).await,
+            all().prefix("an").rev().page(&second).await,
+        ] {
+            assert_eq!(refusal.map_err(|fault| fault.code()), Err(FaultCode::InvalidMessage));
+        }
+    });
+}
+
+release!(ByTime {
+    #[index]
+    fn due(&self) -> Timestamp {
+        Timestamp::from_millis(self.0.cents.unsigned_abs())
+    }
+});
+
+#[test]
+fn a_range_of_times_may_move_between_pages() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, commands().aggregate::<ByTime>()).await;
+        place_four(&node).await;
+        let until = |millis| {
+            node.states::<ByTime>().by(ByTime::DUE).range(..Timestamp::from_millis(millis))
+        };
+        let first = until(35).page(&page_after(None, 2)).await.expect("a page");
+        let second = page_after(first.next, 9);
+        assert_eq!(ids(&until(45).page(&second).await.expect("a page").items), [2, 1]);
+        let refusal = until(15).page(&second).await.expect_err("it would hide order 4");
+        assert_eq!(refusal.code(), FaultCode::InvalidMessage);
     });
 }
 

@@ -2,7 +2,7 @@
 
 use catga::http::{Routes, get};
 use catga::utoipa::{self, ToSchema};
-use catga::{Paged, Personal, RootKeys, States};
+use catga::{Paged, Personal, Private, RootKeys, States};
 use serde_json::{Value, json};
 
 use super::http::get_json;
@@ -45,6 +45,113 @@ fn a_field_that_serde_skips_is_indexed_and_read() {
             assert_eq!(orders.get(&1).await.expect("read").map(|it| it.changes), Some(changes));
         }
     });
+}
+
+/// Declares states with further derives, a customer, and a field that is skipped or converted. `$set` gives that field
+/// another value than its default, which `$is_set` finds.
+macro_rules! hiding {
+    ($($name:ident($($derive:ident),*) { $($fields:tt)* } $set:expr, $is_set:expr;)*) => {
+        $(
+            #[derive(Clone, Default, Serialize, Deserialize, $($derive),*)]
+            struct $name {
+                customer: String,
+                $($fields)*
+            }
+
+            #[aggregate(name = "order")]
+            impl $name {
+                fn placed(&mut self, event: &Placed) {
+                    self.customer.clone_from(&event.customer);
+                    let set: fn(&mut Self) = $set;
+                    set(self);
+                }
+
+                #[index]
+                fn customer(&self) -> &str { &self.customer }
+            }
+        )*
+
+        #[test]
+        fn a_field_that_hides_from_one_check_is_read_as_it_was_folded() {
+            $(run(1, async |host| {
+                let node = start_in_memory(&host, commands().aggregate::<$name>()).await;
+                place(&node, 1, "ann", 0).await;
+                let listed = node.states::<$name>().by($name::CUSTOMER).first().await;
+                let is_set: fn(&$name) -> bool = $is_set;
+                assert!(is_set(&listed.expect("a list").expect("one")), stringify!($name));
+            });)*
+        }
+    };
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Flag {
+    stars: u32,
+    #[serde(skip)]
+    is_set: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Settings {
+    theme: String,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Transparent {
+    stars: u64,
+    #[serde(skip)]
+    is_set: bool,
+}
+
+hiding! {
+    InPadding() { stars: u32, #[serde(skip)] is_set: bool }
+        |it| it.is_set = true, |it| it.is_set;
+    InList() { flags: Vec<Flag> }
+        |it| it.flags.push(Flag { stars: 1, is_set: true }), |it| it.flags[0].is_set;
+    InWrapper() { wrapper: Transparent }
+        |it| it.wrapper.is_set = true, |it| it.wrapper.is_set;
+    BesideFlatten() { #[serde(flatten)] settings: Settings, #[serde(skip)] hash: String }
+        |it| it.hash.push('a'), |it| it.hash == "a";
+    Redacted(Debug) { #[serde(flatten)] settings: Settings, #[serde(skip)] hash: Private<String> }
+        |it| it.hash = "a".to_owned().into(), |it| it.hash.expose() == "a";
+    EqualByHand(Debug) { flag: Flag }
+        |it| it.flag.is_set = true, |it| it.flag.is_set;
+}
+
+impl PartialEq for EqualByHand {
+    fn eq(&self, other: &Self) -> bool {
+        self.customer == other.customer
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Unordered {
+    rates: std::collections::HashMap<u32, f32>,
+    card: Private<String>,
+    is_open: bool,
+}
+
+#[aggregate(name = "unordered", snapshots)]
+impl Unordered {}
+
+/// The state of the README.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Account {
+    name: String,
+    cents: u64,
+}
+
+#[aggregate(name = "account", snapshots)]
+impl Account {}
+
+#[test]
+fn states_that_serde_keeps_are_stored() {
+    use catga::Aggregate;
+    let rates = (0..50).zip([0.1, -0.0, f32::NAN].into_iter().cycle()).collect();
+    let unordered = Unordered { rates, card: "4111".to_owned().into(), is_open: true };
+    Unordered::SNAPSHOTS.expect("a codec").encode(&unordered).expect("stored");
+    Account::SNAPSHOTS.expect("a codec").encode(&Account::default()).expect("stored");
 }
 
 #[derive(Event, Serialize, Deserialize)]

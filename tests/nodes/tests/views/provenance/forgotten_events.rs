@@ -27,6 +27,8 @@ fn a_view_that_is_rebuilt_without_forgotten_events_stays_a_finding() {
         files_after_stop(&mut app, "").await;
         app.restart().await;
         assert_eq!(findings(app.node()), ["view-incomplete"], "its new checkpoint lacks them too");
+        let refusal = catga_tests::fault(app.node().ask(GetDeposits {}).await);
+        assert!(refusal.message().contains("`.even_if_incomplete()`"), "{refusal}");
     });
 }
 
@@ -197,12 +199,16 @@ fn a_table_whose_held_events_were_forgotten_while_no_node_ran_it_is_incomplete()
         run(1, async move |host| {
             let (database, mut limits) = (Lasting::default(), catga::Limits::default());
             limits.parked = parked;
+            let (sender, tables) = std::sync::mpsc::channel::<Table<OneDeposit>>();
             let start = async |has_table: bool| {
                 host.power_cut().await;
+                let sender = sender.clone();
                 let builder = Catga::builder().host(host.clone()).limits(limits.clone());
                 let builder =
                     builder.data_dir("/data").tables(database.clone()).service(move |n| {
-                        let _: Option<Table<OneDeposit>> = has_table.then(|| n.table());
+                        if has_table {
+                            sender.send(n.table()).expect("the test waits");
+                        }
                         Ledger::default()
                     });
                 builder.start().await.expect("it starts")
@@ -224,6 +230,11 @@ fn a_table_whose_held_events_were_forgotten_while_no_node_ran_it_is_incomplete()
             requested.expect("requested");
             host.sleep(SECOND).await;
             assert_eq!(findings(&node), ["view-incomplete"], "{parked} {is_discard}");
+            let table = tables.try_iter().last().expect("a table");
+            let sql = "select purse from deposits";
+            let refusal = table.rows::<u32>(sql, ()).await.expect_err("it lacks events");
+            assert!(refusal.message().contains("`one-deposit` lacks events"), "{refusal}");
+            table.even_if_incomplete().rows::<u32>(sql, ()).await.expect("read");
         });
     }
 }

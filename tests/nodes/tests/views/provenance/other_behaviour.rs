@@ -4,14 +4,14 @@ use std::collections::{BTreeSet, HashSet};
 
 use super::*;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Price {
     Cents(u32),
     Points(u32),
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Label {
     Number(u32),
@@ -25,7 +25,7 @@ thread_local! {
 
 macro_rules! releases {
     ($($name:ident($state:ty) = $step:expr;)*) => {$(
-        #[derive(Default, Serialize, Deserialize)]
+        #[derive(Debug, Default, Serialize, Deserialize)]
         struct $name($state);
 
         impl $name {

@@ -1,5 +1,7 @@
 //! Fields that a checkpoint lacks.
 
+use catga::__private::Loss;
+
 use super::*;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -37,10 +39,11 @@ fn a_field_that_a_checkpoint_lacks_is_found_unless_it_is_omitted_for_its_value()
     }
     let bytes = vec![Plain { id: 7 }].save_as::<MessagePack>().expect("encoded");
     macro_rules! lacking {
-        ($($row:ty),*) => { [$(Vec::<$row>::unsaved_struct_as::<MessagePack>(&bytes)),*] };
+        ($($row:ty),*) => { [$(Vec::<$row>::loss_as::<MessagePack>(&bytes)),*] };
     }
-    assert_eq!(lacking!(Wider, Hidden, Both), [Some("Wider"), Some("Hidden"), Some("Both")]);
-    assert_eq!(lacking!(Plain, Sparse, Aliased), [None; 3]);
+    let fields = ["Wider", "Hidden", "Both"].map(|name| Some(Loss::Field(name)));
+    assert_eq!(lacking!(Wider, Hidden, Both), fields);
+    assert_eq!(lacking!(Plain, Sparse, Aliased), [None, Some(Loss::Unknown), None]);
 }
 
 #[test]
@@ -66,12 +69,12 @@ fn types_that_are_only_larger_than_their_stored_values_lack_no_field() {
     }
     #[derive(Serialize, Deserialize)]
     struct Boxed(Box<u32>);
-    fn lacking<T: Checkpointed>(state: &T) -> Option<&'static str> {
-        T::unsaved_struct_as::<MessagePack>(&state.save_as::<MessagePack>().expect("encoded"))
+    fn lacking<T: Checkpointed>(state: &T) -> Option<Loss> {
+        T::loss_as::<MessagePack>(&state.save_as::<MessagePack>().expect("encoded"))
     }
     let variants = [Adjacent::Unit, Adjacent::Newtype(1), Adjacent::Struct { id: 1 }];
-    assert_eq!(variants.each_ref().map(lacking), [None; 3]);
-    assert_eq!(lacking(&Boxed(Box::new(1))), None);
+    assert_eq!(variants.each_ref().map(lacking), [Some(Loss::Unknown); 3]);
+    assert_eq!(lacking(&Boxed(Box::new(1))), Some(Loss::Unknown));
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn a_value_that_is_converted_only_when_it_is_written_is_found() {
     }
     fn is_lacking<T: Checkpointed + Default>() -> bool {
         let bytes = T::default().save_as::<MessagePack>().expect("encoded");
-        T::unsaved_struct_as::<MessagePack>(&bytes).is_some()
+        T::loss_as::<MessagePack>(&bytes) == Some(Loss::Conversion)
     }
     assert!(is_lacking::<Rounded>() && is_lacking::<(Text, Rounded)>());
     assert!(
@@ -142,10 +145,44 @@ fn a_checkpoint_that_is_restored_with_another_debug_output_is_rebuilt() {
 }
 
 #[test]
-fn such_a_checkpoint_is_a_finding_once_events_are_forgotten() {
+fn the_events_of_a_state_without_a_checkpoint_are_not_forgotten() {
     run(1, async |host| {
         release(&host, &[Create, Fill(2), BeginAgain, Fill(1)], Shown::worth).await;
-        assert_eq!(release(&host, &[], Shown::worth).await.1, ["view-unproven"]);
+        assert_eq!(release(&host, &[], Shown::worth).await, (15, vec![]));
+    });
+}
+
+/// It has no `Debug`, and its flag fits into its padding.
+#[derive(Default, Serialize, Deserialize)]
+struct Padded {
+    coins: u64,
+    purse: u32,
+    #[serde(skip)]
+    is_filled: bool,
+}
+
+#[projection(name = "padded")]
+impl Padded {
+    fn filled(&mut self, _event: &Filled) {
+        self.is_filled = true;
+    }
+}
+
+#[test]
+fn a_state_that_cannot_be_checked_has_no_checkpoint_and_asks_for_debug() {
+    run(1, async |host| {
+        let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
+            n.projection::<Padded>();
+            Ledger::default()
+        });
+        let node = builder.start().await.expect("it starts");
+        change(&node, 1, &[Create, Fill(2), BeginAgain]).await.expect("changed");
+        host.sleep(2 * MINUTE).await;
+        let reasons = node.health().degraded.concat();
+        assert!(reasons.contains("add `#[derive(Debug)]`"), "{reasons}");
+        node.shutdown().await;
+        host.power_cut().await;
+        assert_eq!(release::<Padded>(&host, &[], |it| it.is_filled.into()).await, (1, vec![]));
     });
 }
 

@@ -30,7 +30,9 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     }
     node.shutdown().await;
     let node = start_v2(dir.path(), 9).await;
-    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 2), sale("tea", 1, 1)]));
+    let refusal = node.ask(GetSales {}).await.expect_err("it lacks rows").to_string();
+    assert!(refusal.contains("`.even_if_incomplete()`") && !refusal.contains("CHECK"), "{refusal}");
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 2), sale("tea", 1, 1)]));
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 1, 1)]);
     let finding = node.health().findings.pop().expect("a finding");
     assert_eq!(finding.code, "table-dead-letters");
@@ -126,7 +128,7 @@ async fn too_many_dead_letters_stop_a_table_until_the_limit_is_raised() {
     node.send(SellAlone { sku: "salt".into() }).await.expect("no view is behind");
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
-    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("salt", 1, 1), sale("tea", 1, 1)]));
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("salt", 1, 1), sale("tea", 1, 1)]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -159,7 +161,7 @@ async fn any_number_of_effects_wait_behind_a_dead_letter() {
     for cents in [1, -1, 2] {
         sell(&node, "milk", &[cents]).await;
     }
-    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 1)]));
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 1)]));
     node.send(SellFirst { sku: "rice".into() }).await.expect("no held effect has its tag");
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
@@ -168,15 +170,15 @@ async fn any_number_of_effects_wait_behind_a_dead_letter() {
         node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
         letters(&node).await;
         let rows = vec![sale("milk", 1, milk), sale("rice", 1, 1), sale("tea", 1, tea)];
-        assert_eq!(node.ask(GetSales {}).await, Ok(rows));
+        assert_eq!(node.ask(GetOldSales {}).await, Ok(rows));
     }
     assert_eq!(letters(&node).await, []);
 }
 
-/// A table whose last dead letter is stored while a query runs.
+/// A table whose dead letters change while queries run.
 #[derive(Debug, Default)]
 struct RetriedMeanwhile {
-    queries: AtomicU32,
+    looks: AtomicU32,
 }
 
 impl catga_core::ReadTable for RetriedMeanwhile {
@@ -184,7 +186,6 @@ impl catga_core::ReadTable for RetriedMeanwhile {
         &self,
         _: catga_core::TableQuery,
     ) -> TableFuture<'_, Result<catga_core::RowSet, Fault>> {
-        self.queries.fetch_add(1, Ordering::Relaxed);
         Box::pin(ready(Ok(catga_core::RowSet::default())))
     }
 
@@ -192,17 +193,20 @@ impl catga_core::ReadTable for RetriedMeanwhile {
         None
     }
 
-    fn has_dead_letters(&self) -> bool {
-        self.queries.load(Ordering::Relaxed) == 0
+    fn lacking(&self) -> Option<&'static str> {
+        // The first read fails before its query, and the second finds a new dead letter after it.
+        [0, 2].contains(&self.looks.fetch_add(1, Ordering::Relaxed)).then_some("rows")
     }
 }
 
 #[tokio::test]
-async fn a_command_cannot_rely_on_rows_that_were_read_before_a_retry() {
+async fn a_read_fails_if_rows_are_lacking_before_or_after_its_query() {
     let sales = Table::<Sales>::over(Arc::new(RetriedMeanwhile::default()));
-    let read = || catga_core::CallSite::Transaction.scope(sales.rows::<Sale>(ALL, ()));
-    assert_eq!(read().await.0.map_err(|it| it.code()), Err(FaultCode::ProjectionQuarantined));
-    assert_eq!(read().await.0, Ok(vec![]));
+    let read = async || sales.rows::<Sale>(ALL, ()).await.map_err(|it| it.code());
+    for _ in 0..2 {
+        assert_eq!(read().await, Err(FaultCode::ProjectionQuarantined));
+    }
+    assert_eq!(read().await, Ok(vec![]));
 }
 
 /// Its fold of one article ends the process. On a simulated machine, it copies the notes of the supervisor instead.

@@ -23,7 +23,7 @@ async fn check(path: &Path) {
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&path.join("data"), dir.path());
     let node = start(dir.path()).await;
-    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 2)]));
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 2)]));
     assert!(node.health().findings.iter().all(|it| it.code != "view-unproven"));
     let [letter] = &node.dead_letters("sales").await.expect("listed")[..] else {
         panic!("not one")

@@ -72,7 +72,7 @@ async fn a_release_in_batches_goes_on_after_a_crash() {
     for dir in [dir, golden] {
         let node = start(dir.path(), 2).await;
         let all = |sku| (1..=9).map(move |cents| sale(sku, 1, cents));
-        assert_eq!(node.ask(GetSales {}).await, Ok(all("tea").collect()));
+        assert_eq!(node.ask(GetOldSales {}).await, Ok(all("tea").collect()));
         discard_last(&node).await;
         assert_eq!(node.ask(GetSales {}).await, Ok(all("milk").chain(all("tea")).collect()));
     }

@@ -76,7 +76,7 @@ impl Wallets {
     }
 
     async fn of_projection(&self, _query: SumsOfProjection) -> Answer<Sums> {
-        Ok(self.totals.read(|totals| totals.0.clone())?)
+        Ok(self.totals.even_if_incomplete().read(|totals| totals.0.clone())?)
     }
 
     async fn of_table(&self, _query: SumsOfTable) -> Answer<Sums> {

@@ -2,7 +2,7 @@
 //!
 //! 1. [`Checkpointer::draft`] encodes the state: a small one in memory, a large one straight into a new file (it is
 //!    *streamed*).
-//! 2. [`Checkpointer::finish_draft`] completes that file, and checks that the state can be read back.
+//! 2. [`Checkpointer::finish_draft`] completes that file, and checks that the same state is read back.
 //! 3. [`Checkpointer::replace_last`] makes the file the checkpoint, and stores its *proof*: a record of which journal
 //!    and which code made the checkpoint.
 //!
@@ -15,15 +15,16 @@ use std::sync::atomic::Ordering;
 
 use catga_core::Offset;
 use catga_host::BoxFuture;
+use catga_journal::segment::PayloadWriter;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::{Checkpointer, Failures, retry_pause};
 use crate::views::panics::{caught, unless_panicked};
-use crate::views::projections::draft::{Draft, FinishedFile};
+use crate::views::projections::draft::{Draft, Finished};
 use crate::views::projections::erased::{EncodedState, ErasedProjection};
 use crate::views::projections::large_state_bytes;
 use crate::views::projections::view_store::SEVERAL_BUILDS;
-use crate::views::provenance::{Doubt, Proof};
+use crate::views::provenance::Proof;
 
 /// The result of encoding a state. It is `Ok(None)` if the projection does not support checkpoints.
 pub(super) type DraftResult = Result<Option<Draft>, String>;
@@ -136,10 +137,15 @@ impl Checkpointer {
         self.state_bytes.store(state_bytes, Ordering::Relaxed);
 
         let proof = self.provenance.proof(&*self.journal, offset).await;
-        let was_lossy = self.is_lossy.load(Ordering::Relaxed);
-        match draft.finish(&*self.cell, &self.store, &self.key, proof.stamp, was_lossy).await {
-            Ok(Some(finished)) => self.replace_last(finished, proof, is_inherited).await,
-            Ok(None) => {
+        match draft.finish(&*self.cell, &self.store, &self.key, proof.stamp).await {
+            Ok(Finished::File(file)) => self.replace_last(*file, proof, is_inherited).await,
+            // The last checkpoint stays, and retention keeps the later events. So the next start folds the right state.
+            Ok(Finished::Lossy(loss)) => {
+                *self.state_error.lock() = Some(loss.to_string());
+                self.schedule.lock().note_encoding_failed();
+                self.note_failure(&loss);
+            }
+            Ok(Finished::NotStreamable) => {
                 self.can_stream.store(false, Ordering::Relaxed);
                 return Err(NotStreamable);
             }
@@ -148,23 +154,11 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Replaces the last checkpoint by `finished`, and its proof by `proof`.
-    async fn replace_last(&self, finished: FinishedFile, mut proof: Proof, is_inherited: bool) {
-        let FinishedFile { file, is_lossy, shows_loss } = finished;
+    /// Replaces the last checkpoint by `file`, and its proof by `proof`.
+    async fn replace_last(&self, file: PayloadWriter, mut proof: Proof, is_inherited: bool) {
         let offset = Offset(proof.offset);
         let bytes = file.written();
-
-        self.is_lossy.store(is_lossy, Ordering::Relaxed);
         proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { self.build };
-        // A *lossy* checkpoint decodes to a different state than was written. Record this as a doubt (a reason why a
-        // view may be wrong) in the stored proof, for the next start. The running view is still correct, so it gets no
-        // doubt.
-        //
-        // Skip this if `shows_loss`: the next start can tell from the bytes alone that a field was not saved. It then
-        // raises a more specific doubt about that field, which the program may have accepted with `accept = "…"`.
-        if is_lossy && proof.doubt.is_none() && !shows_loss {
-            proof.doubt = Some(Doubt::LossyCheckpoint.key());
-        }
 
         let written = match self.checkpointed() {
             None => self.store.write_first(&self.key, &proof, file).await,

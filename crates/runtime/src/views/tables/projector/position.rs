@@ -67,6 +67,9 @@ impl TableProjector {
             // Make the next batch commit even if it changes no rows, so that it stores a new proof.
             self.table.require_position(notes.position.next());
         }
+        if notes.position == Offset::ZERO {
+            self.rebuilt_upto = journal.applied().get();
+        }
         self.move_to(notes);
         Ok(())
     }
@@ -147,6 +150,7 @@ impl TableProjector {
         let Notes { position, proof, dead_letters } = notes;
         if let Some(proof) = &proof {
             self.table.provenance.adopt(proof);
+            self.rebuilt_upto = Offset(proof.rebuilt_upto);
         }
         self.audit.move_to(position, proof.as_ref());
         if let Some(letters) = dead_letters {

@@ -18,7 +18,7 @@ use crate::views::tables::audit::AuditedStatements;
 use crate::views::tables::batch::Batch;
 use crate::views::tables::dead_letters::Change;
 use crate::views::tables::fence::{self, WriteFailure};
-use crate::views::tables::notes::Notes;
+use crate::views::tables::notes::{EncodedNote, Notes};
 use crate::views::tables::outside_writes;
 use crate::views::tables::stop::Setback;
 use crate::views::tables::transaction::Transaction;
@@ -83,10 +83,10 @@ impl TableProjector {
             // wrong.
             let audited = self.audit.statements_with(&transaction, host.executable_hash());
             let mut proof = self.table.provenance.proof(journal, transaction.upto).await;
-            complete_proof(&mut proof, audited, &transaction);
+            complete_proof(&mut proof, audited, &transaction, self.rebuilt_upto);
             let notes = Notes::encode(&mut proof, &known, &transaction.change);
 
-            let committed = fence::commit(&*self.store, stored, &transaction, &notes).await;
+            let committed = self.commit(stored, &transaction, &notes).await;
             let Err(WriteFailure { error, is_at_commit }) = committed else {
                 self.table.provenance.adopt(&proof);
                 self.audit.move_to(transaction.upto, Some(&proof));
@@ -135,6 +135,20 @@ impl TableProjector {
         stop_reason.map_or(Ok(WriteOutcome::Folded), |why| Err(Setback::Full(why)))
     }
 
+    /// Commits `transaction` with `notes`, unless it would repeat a write to another program's table.
+    async fn commit(
+        &self,
+        stored: Offset,
+        transaction: &Transaction<'_>,
+        notes: &[EncodedNote],
+    ) -> Result<(), WriteFailure> {
+        let table = &*self.table;
+        let store = &*self.store;
+        let rebuilt_upto = self.rebuilt_upto;
+        let refusal = || outside_writes::refusal(table, store, transaction, rebuilt_upto);
+        fence::commit(store, stored, transaction, notes, refusal).await
+    }
+
     /// True if `transaction` must be committed to a database at the position `stored`. A transaction that changes
     /// neither rows nor dead letters is usually skipped.
     fn needs_commit(&self, transaction: &Transaction<'_>, stored: Offset) -> bool {
@@ -179,7 +193,15 @@ impl TableProjector {
 
 /// Fills in the table-specific fields of `proof`. They describe all statements stored so far, including those of
 /// `transaction`.
-fn complete_proof(proof: &mut Proof, audited: AuditedStatements, transaction: &Transaction<'_>) {
+fn complete_proof(
+    proof: &mut Proof,
+    audited: AuditedStatements,
+    transaction: &Transaction<'_>,
+    rebuilt_upto: Offset,
+) {
+    if transaction.upto < rebuilt_upto {
+        proof.rebuilt_upto = rebuilt_upto.0;
+    }
     proof.statements = Some(audited.digest.whole());
     proof.statement_ranges = audited.digest.digests().to_vec();
     proof.build = audited.build;
