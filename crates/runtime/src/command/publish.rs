@@ -31,7 +31,7 @@ impl Commands {
         self.append_encoded(event, E::NAME, E::place_in_stream()).await
     }
 
-    /// Fails if a fold or an index method would panic after `events`, which belong to one stream and have the time `at`.
+    /// Fails if a fold or an index method would panic after `events`, which have one stream and the time `at`.
     pub(super) fn check_indexes<'a>(
         &'a self,
         events: &'a [NewEvent],

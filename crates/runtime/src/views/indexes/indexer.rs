@@ -316,8 +316,8 @@ impl NodeIndexer for Indexer {
         let category = self.definition.category;
         if let Some(failed) = &*serving.failed_streams.lock() {
             let message = format!(
-                "the indexes of `{category}` cannot fold {failed}; lists that may lack such a stream fail, and its next \
-                 event or the next release tries again"
+                "the indexes of `{category}` cannot fold {failed}; lists that may lack such a stream fail, and its \
+                 next event or the next release tries again"
             );
             found
                 .push(FindingCode::ViewIncomplete.finding(message).with("projection", self.name()));

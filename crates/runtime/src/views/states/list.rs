@@ -28,8 +28,8 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 /// An aggregate with several values is listed once for each value that is selected.
 ///
 /// Each read waits until the indexes have all that this node has applied. It fails with `position-not-reached` while
-/// they are being built, and with `projection-quarantined` while they [lack a stream](super::States::even_if_incomplete)
-/// that the caller might list.
+/// they are being built, and with `projection-quarantined` while they
+/// [lack a stream](super::States::even_if_incomplete) that the caller might list.
 ///
 /// # Order
 /// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
