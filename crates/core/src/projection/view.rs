@@ -56,7 +56,14 @@ impl Drop for Reading {
 /// let total = View::of(Total { cents: 250 });
 /// assert_eq!(total.read(|total| total.cents), Ok(250));
 /// ```
-pub struct View<P>(Arc<ViewCell<P>>, ViewSet, Option<ViewId>);
+pub struct View<P> {
+    cell: Arc<ViewCell<P>>,
+    noted_as: ViewSet,
+    /// None if its reads add no condition to a transaction.
+    guard: Option<ViewId>,
+    /// True if reads are allowed while the projection lacks events.
+    is_read_incomplete: bool,
+}
 
 impl<P: Projection> View<P> {
     /// A view of `value`, for tests.
@@ -66,20 +73,28 @@ impl<P: Projection> View<P> {
 
     /// A view of the state in `cell`.
     pub fn over(cell: Arc<ViewCell<P>>) -> Self {
-        Self(cell, ViewSet::default(), None)
+        Self { cell, noted_as: ViewSet::default(), guard: None, is_read_incomplete: false }
     }
 
     /// The same view, whose reads are noted under `id`; called by the runtime.
     #[doc(hidden)]
     pub fn noted_as(self, id: ViewId) -> Self {
-        Self(self.0, id.set(), Some(id))
+        Self { noted_as: id.set(), guard: Some(id), ..self }
     }
 
     /// The same view, whose reads add no condition to a transaction. Use it if the decision stays right whatever
     /// changes meanwhile.
     #[must_use]
     pub fn unguarded(&self) -> Self {
-        Self(self.0.clone(), self.1, None)
+        Self { guard: None, ..self.clone() }
+    }
+
+    /// The same view, which can also be read while the projection lacks events, such as those that were forgotten
+    /// before it was rebuilt. Use it for queries where a partial result is better than none. A handler with a `Tx` also
+    /// needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        Self { is_read_incomplete: true, ..self.clone() }
     }
 
     /// Reads the projection; `read` returns a reply or a rejection.
@@ -94,7 +109,7 @@ impl<P: Projection> View<P> {
     /// ```
     ///
     /// # Errors
-    /// The rejection that `read` returned, or a fault if the projection is quarantined.
+    /// The rejection that `read` returned, or a fault as for [`read`](Self::read).
     pub fn with<R, E>(&self, read: impl FnOnce(&P) -> Result<R, E>) -> Answer<R, E> {
         self.read(read)?.map_err(crate::Failure::Domain)
     }
@@ -102,12 +117,16 @@ impl<P: Projection> View<P> {
     /// Reads the projection; `read` returns a plain value.
     ///
     /// # Errors
-    /// A fault if the projection is quarantined, or a fold has not returned for a second.
+    /// A fault if the projection is quarantined or [incomplete](Self::even_if_incomplete), or a fold has not returned
+    /// for a second.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
         let state = self.0.state.try_read().or_else(|| self.0.wait_for_state());
         let Some(state) = state.filter(|_| self.0.is_whole()) else {
             return Err(self.0.unreadable());
         };
+        if self.0.lacks.get().is_some() && self.2 == OnIncomplete::Fail {
+            return Err(Fault::incomplete(format_args!("projection `{}` lacks events", P::NAME)));
+        }
         self.1.note_read();
         if let Some(guard) = self.2 {
             guard.note_read(self.0.offset());
@@ -141,6 +160,8 @@ pub struct ViewCell<P> {
     is_stalled: AtomicBool,
     /// Set when a fold has panicked or failed, until the process ends.
     quarantined: OnceLock<Quarantined>,
+    /// Describes the events that the state lacks, once the runtime knows of any.
+    lacks: Arc<OnceLock<String>>,
 }
 
 // A state that a panic has left half folded is never read.
@@ -156,7 +177,14 @@ impl<P: Projection> ViewCell<P> {
             is_folding: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
             quarantined: OnceLock::new(),
+            lacks: Arc::default(),
         }
+    }
+
+    /// Where the runtime describes the events that the state lacks. Reads fail once it is set.
+    #[doc(hidden)]
+    pub fn lacks(&self) -> Arc<OnceLock<String>> {
+        Arc::clone(&self.lacks)
     }
 
     /// None if a fold does not return. Otherwise each read would block one more thread of the node for good.
@@ -236,20 +264,21 @@ impl<P: Projection> ViewCell<P> {
         Ok(self.save_and_compare()?.map(|(offset, bytes, _)| (offset, bytes)))
     }
 
-    /// As [`save`](Self::save), and also returns false if the restored state has another `Debug` output.
+    /// As [`save`](Self::save), and also tells whether the restored state has the same `Debug` output, if it has one.
     ///
     /// # Errors
     /// When the state cannot be encoded.
-    pub fn save_and_compare(&self) -> Result<Option<(Offset, Vec<u8>, bool)>, EncodeError> {
+    #[allow(clippy::type_complexity, reason = "only the runtime calls it, and names the parts")]
+    pub fn save_and_compare(&self) -> Result<Option<(Offset, Vec<u8>, Option<bool>)>, EncodeError> {
         let state = self.state.read();
         if !self.is_whole() {
             return Ok(None);
         }
         let Some(bytes) = state.save()? else { return Ok(None) };
-        let is_faithful = P::DEBUG_DIGEST.is_none_or(|digest| {
+        let has_same_debug = P::DEBUG_DIGEST.map(|digest| {
             matches!(restore_stored::<P>(&bytes), Ok(Some(copy)) if digest(&copy) == digest(&*state))
         });
-        Ok(Some((self.offset(), bytes, is_faithful)))
+        Ok(Some((self.offset(), bytes, has_same_debug)))
     }
 
     /// Passes the state to `read`, under the rules of [`save`](Self::save). None if the projection is quarantined.
@@ -320,6 +349,20 @@ impl Quarantined {
                 self.projection, self.position
             ),
         )
+    }
+}
+
+impl Fault {
+    /// The fault of a read of an incomplete read model; `what` says what it lacks. It names no event, since any caller
+    /// may get it.
+    #[doc(hidden)]
+    #[cold]
+    pub fn incomplete(what: fmt::Arguments<'_>) -> Self {
+        let message = format!(
+            "{what}; the health of the node has the reason. If a partial result will do, read through \
+             `.even_if_incomplete()`"
+        );
+        Self::new(FaultCode::ProjectionQuarantined, message)
     }
 }
 

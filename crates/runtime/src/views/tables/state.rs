@@ -215,6 +215,13 @@ impl ReadTable for TableState {
         self.stopped.get()
     }
 
+    fn lacking(&self) -> Option<&'static str> {
+        if self.dead_letters.lock().complete_upto().is_some() {
+            return Some("the rows of its dead letters");
+        }
+        self.provenance.lacks.get().map(|_| "events")
+    }
+
     fn has_dead_letters(&self) -> bool {
         self.dead_letters.lock().has_unknown_tags
     }
