@@ -15,6 +15,7 @@ mod policy_faults;
 mod program_paths;
 pub(crate) mod route;
 mod settings;
+mod shard_faults;
 pub(crate) mod streams;
 mod swagger;
 mod tenant_faults;

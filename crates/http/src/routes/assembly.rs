@@ -14,6 +14,7 @@ use super::errors::styled;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
+use super::shard_faults::shard_faults;
 use super::tenant_faults::tenant_faults;
 use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
@@ -112,6 +113,7 @@ impl Routes {
         fill_tenant_fields(self, access, &mut faults);
         for ErasedRoute { operation, .. } in &self.routes {
             policy_faults(operation, access, &mut faults);
+            shard_faults(operation, node, &mut faults);
         }
         for (index, events) in self.events.iter().enumerate() {
             let queries =

@@ -108,3 +108,51 @@ async fn a_guest_gets_no_answer_of_the_program_through_another_shard() {
         assert_eq!(axum::body::to_bytes(body, 1000).await.expect("a body"), r#""a guest""#);
     }
 }
+
+/// Each shard runs its own.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "depot.sweep")]
+struct Sweep {}
+
+struct Depot;
+
+#[service]
+impl Depot {
+    async fn sweep(&self, _cmd: Sweep, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+}
+
+/// Another application runs it.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "postage.buy")]
+struct BuyPostage {}
+
+contract! { PostageApi: BuyPostage }
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_serves_no_command_whose_retry_would_run_again_at_another_shard() {
+    for count in [1, 4] {
+        let shards = Shards::hashed("parcels", count).local::<Sweep>();
+        let shards = shards.key(|_: &Ship| 1_u32).key(|_: &Label| 1_u32);
+        let calls = MemoryCalls::new().of("parcels-0");
+        let import = Import::sharded(shards.clone(), |_| calls.clone()).contract::<ParcelsApi>();
+        let export = Export::new().contract::<ParcelsApi>().trusted_shards(&shards);
+        let builder = Catga::builder()
+            .service(|_| Parcels)
+            .service(|_| Depot)
+            .import(Import::new("postage", calls.clone()).contract::<PostageApi>())
+            .shard(0, import)
+            .export(export.over(calls));
+        let node = builder.start().await.expect("it starts");
+
+        let routes = Routes::new("Parcels")
+            .route("/labels", post::<Label>())
+            .route("/sweeps", post::<Sweep>())
+            .route("/postage", post::<BuyPostage>());
+        let error = routes.into_router(node).expect_err("two commands have no key");
+        let [local, imported] = error.reasons() else { panic!("{error}") };
+        assert!(local.contains("would run `depot.sweep` again"), "{local}");
+        assert!(imported.contains("would run `postage.buy` again"), "{imported}");
+    }
+}
