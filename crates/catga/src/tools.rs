@@ -26,7 +26,7 @@ pub use self::doctor::{check_backups, doctor};
 pub use self::dump::dump;
 pub use self::events::{
     CheckedEvents, EventCheck, EventReaders, Rebuild, RebuiltView, SampledEvent, TenantSurvey,
-    UnreadableEvent, check_events, check_without_ended, sample_events,
+    UnreadableEvent, check_events, check_shards, check_without_ended, sample_events,
 };
 use self::location::backups_in;
 pub(crate) use self::location::bucket_at;

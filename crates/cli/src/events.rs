@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use catga::applications::Shards;
 use catga::tools::{self, EventCheck, EventReaders, Rebuild, RebuiltView, UnreadableEvent, Which};
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -22,6 +23,7 @@ pub(crate) enum EventsCommand {
     /// Read every event with the types of this program, and list the unreadable events. If any, the exit code is 1.
     ///
     /// With tenants, also list the streams and people that have no owner, or that several tenants have used.
+    /// With shards, also list the aggregates and unique indexes that their declarations would refuse.
     Check {
         /// A data directory that no node uses, or a directory of backups [default: DATA_DIR].
         #[arg(value_name = "DIR|BACKUP_DIR")]
@@ -72,8 +74,11 @@ pub(crate) async fn run(program: &Program, command: EventsCommand) -> Done {
                     program.name
                 )
             })?;
-            let check = if without_ended { compare_rebuilds } else { check };
-            check(&data_dir(dir)?, which, readers, output)
+            let dir = data_dir(dir)?;
+            if without_ended {
+                return compare_rebuilds(&dir, which, readers, output);
+            }
+            check(&dir, which, readers, program.shards.as_ref(), output)
         }
         EventsCommand::Sample { dir, into, which, output } => {
             sample(&data_dir(dir)?, which, &into, output)
@@ -85,7 +90,14 @@ pub(crate) async fn run(program: &Program, command: EventsCommand) -> Done {
 }
 
 /// Writes each unreadable event as soon as it is found, since there may be very many.
-fn check(dir: &Path, which: Option<Which>, readers: &EventReaders, output: Output) -> Done {
+fn check(
+    dir: &Path,
+    which: Option<Which>,
+    readers: &EventReaders,
+    shards: Option<&Shards>,
+    output: Output,
+) -> Done {
+    let of_shards = shards.map(|shards| tools::check_shards(dir, which, shards)).transpose()?;
     let mut out = BufWriter::new(io::stdout().lock());
     let is_json = output.format == OutputFormat::Json;
     if is_json {
@@ -111,8 +123,8 @@ fn check(dir: &Path, which: Option<Which>, readers: &EventReaders, output: Outpu
         checked => checked?,
     };
     let written = match is_json {
-        true => writeln!(out, "\n],\n{}\n}}", summary_as_json(&check)),
-        false => writeln!(out, "{}", summary(&check)),
+        true => writeln!(out, "\n],\n{}\n}}", summary_as_json(&check, of_shards.as_deref())),
+        false => writeln!(out, "{}", summary(&check, of_shards.as_deref().unwrap_or_default())),
     };
     match written.and_then(|()| out.flush()) {
         Err(error) if !is_broken_pipe(Some(&error)) => Err(error.into()),
@@ -169,7 +181,7 @@ fn as_json(event: &UnreadableEvent) -> Value {
 }
 
 /// The other fields of the JSON object.
-fn summary_as_json(check: &EventCheck) -> String {
+fn summary_as_json(check: &EventCheck, of_shards: Option<&[String]>) -> String {
     let events = check.events.iter().map(|((name, schema), events)| {
         json!({
             "event": &**name,
@@ -182,10 +194,12 @@ fn summary_as_json(check: &EventCheck) -> String {
     let without = json!(check.without_aggregate);
     let tenants = check.tenants.as_ref().map(tenants::as_json);
     let tenants = tenants.map(|survey| format!(",\n\"tenants\": {survey:#}")).unwrap_or_default();
-    format!("\"events\": {events:#},\n\"withoutAggregate\": {without}{tenants}")
+    let shards = of_shards.map(|refusals| format!(",\n\"shards\": {:#}", json!(refusals)));
+    let shards = shards.unwrap_or_default();
+    format!("\"events\": {events:#},\n\"withoutAggregate\": {without}{tenants}{shards}")
 }
 
-fn summary(check: &EventCheck) -> String {
+fn summary(check: &EventCheck, of_shards: &[String]) -> String {
     let mut table = table(&["event", "version", "events", "unreadable"]);
     for ((name, schema), events) in &check.events {
         add_row(&mut table, &[name, schema, &events.count, &events.unreadable]);
@@ -195,7 +209,8 @@ fn summary(check: &EventCheck) -> String {
     let total = check.total();
     let note = without_aggregate(&check.without_aggregate);
     let tenants = check.tenants.as_ref().map(tenants::as_text).unwrap_or_default();
-    format!("{lines}{note}{tenants}{} events, {} unreadable", total.count, total.unreadable)
+    let shards: String = of_shards.iter().map(|refusal| format!("SHARDS  {refusal}\n")).collect();
+    format!("{lines}{note}{tenants}{shards}{} events, {} unreadable", total.count, total.unreadable)
 }
 
 fn without_aggregate(categories: &BTreeSet<String>) -> String {

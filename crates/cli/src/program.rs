@@ -129,7 +129,7 @@ impl Program {
     }
 
     /// Sets the shards among which `events export-lines --for-shard` divides the events. The nodes need not run as
-    /// these shards yet.
+    /// these shards yet. `events check` lists the streams that they would refuse.
     #[must_use]
     pub fn sharded(mut self, shards: catga::applications::Shards) -> Self {
         self.shards = Some(shards);

@@ -27,6 +27,8 @@ pub use applications::module_move::HandedOver;
 #[doc(hidden)]
 pub use applications::shard_export::{ExportRange, ExportSource};
 pub use applications::shard_export::{ShardExport, ShardPage};
+#[doc(hidden)]
+pub use applications::shards::ShardSurvey;
 pub use applications::shards::{ShardAnswers, Sharded, Shards};
 pub use applications::{
     APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, LostBy, LostJob, NoMessages,

@@ -25,8 +25,6 @@ pub(crate) fn shards(count: usize) -> Shards {
         .streams::<Account>()
         // The shard that receives this query handles it.
         .local::<GetTotal>()
-        // A stream, an index or a singleton that a later release adds is refused until it is declared here.
-        .strict()
 }
 
 /// Asks for the cents on all shards. It is exact only while no transfer is under way.

@@ -133,6 +133,7 @@ impl PostOffice {
     pub(crate) async fn start(host: &Arc<VirtualHost>, limits: Limits) -> Result<Self> {
         let shards = Shards::hashed("post", 4)
             .key(|parcel: &Deliver| parcel.to)
+            .sends::<Deliver>()
             .local::<Queue>()
             .local::<Ship>();
         let calls = MemoryCalls::new();

@@ -3,6 +3,7 @@
 mod check;
 mod readers;
 mod sample;
+mod shards;
 #[cfg(feature = "sqlite")]
 mod table_fold;
 mod tenants;
@@ -20,6 +21,7 @@ use catga_journal::{DumpedEffect, Which};
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;
 pub use self::sample::{SampledEvent, sample_events};
+pub use self::shards::check_shards;
 pub use self::tenants::TenantSurvey;
 pub use self::without_ended::{Rebuild, RebuiltView, check_without_ended};
 
@@ -50,10 +52,17 @@ fn read_all_events(
     which: Option<Which>,
     each: &mut dyn FnMut(RecordedEvent) -> bool,
 ) -> Result<(), Fault> {
+    read_all_effects(dir, which, &mut |effect| effect.events.into_iter().all(&mut *each))
+}
+
+/// As [`read_all_events`], for whole effects.
+fn read_all_effects(
+    dir: &Path,
+    which: Option<Which>,
+    each: &mut dyn FnMut(DumpedEffect) -> bool,
+) -> Result<(), Fault> {
     let files: Arc<dyn Files> = Arc::new(Disk);
     let unreadable = |why: String| Fault::new(FaultCode::Unreadable, why);
-    let each: &mut dyn FnMut(DumpedEffect) -> bool =
-        &mut |effect| effect.events.into_iter().all(&mut *each);
     // `inspect` reports a directory that cannot be listed.
     if let Some(backups) = super::backups_in(&*files, dir) {
         let read = backups.effects(&files, which.unwrap_or_default(), each);

@@ -8,7 +8,7 @@ use catga::prelude::*;
 
 use crate::WAIT;
 use crate::saga_commands::billing::Served;
-use crate::visits::{CountVisit, Counted, Counter};
+use crate::visits::{CountVisit, Counted, Counter, Visits};
 
 contract! { VisitsApi: CountVisit }
 
@@ -83,6 +83,7 @@ async fn the_commands_of_a_shard_name_it() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
     let calls = MemoryCalls::new();
     let shards = Shards::hashed("visits", 2).key(|visit: &CountVisit| visit.page.clone());
+    let shards = shards.streams::<Visits>();
     let import = Import::sharded(shards.clone(), |_| calls.of("visits-0")).contract::<VisitsApi>();
     let export = Export::new().contract::<VisitsApi>().trusted_shards(&shards);
     let builder = Catga::builder().service(|_| Counter).shard(0, import);

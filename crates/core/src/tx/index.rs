@@ -50,7 +50,7 @@ impl Tx {
     /// Called by the blind index with the name `index` before it hashes `value`.
     ///
     /// # Errors
-    /// When `value` belongs to another shard, or strict shards do not declare the index.
+    /// When `value` belongs to another shard, or the shards do not declare the index.
     #[doc(hidden)]
     pub fn admit_hashed(&self, index: &str, value: &dyn StreamKey) -> Result<(), Fault> {
         self.shared.source.admit_hashed(index, value)

@@ -12,13 +12,13 @@
 //!
 //! - [`declaration`] is [`Shards`], by which the program names the shards and the key of each message.
 //! - [`parts`] adds the declarations for streams, indexes, singletons and all else that each journal has once.
-//! - [`rule`] keeps those parts on their shards, and reports the undeclared ones.
-//! - [`first_parts`] decides when `.streams` also admits a stream by the first part of its key.
+//! - [`rule`] keeps those parts on their shards, and refuses the undeclared ones.
 //! - [`dispatch`] routes a direct call (one whose caller waits for the answer) to the shard that owns its key.
 //! - [`passed_call`] preserves the caller's idempotency key and grants (permissions) when a shard passes a call on.
 //! - [`passed_job`] lets the sends and steps of other shards skip the edge layers (middleware such as authorization).
 //! - [`identity`] checks at the start of a node that its journal is used for the same shard as before.
 //! - [`stored_streams`] checks at that start that the streams in the journal still belong to this shard.
+//! - [`survey`] checks all streams of a backup in the same way, for `events check`.
 //! - [`ask_all`] sends one query to all shards.
 //! - [`saga_search`] finds a saga on whichever shard has it.
 //! - [`people`] fetches a person's encryption key from another shard, and erases a person on all shards.
@@ -26,7 +26,6 @@
 mod ask_all;
 mod declaration;
 mod dispatch;
-mod first_parts;
 pub(crate) mod identity;
 mod parts;
 pub(crate) mod passed_call;
@@ -35,6 +34,7 @@ pub(crate) mod people;
 pub(crate) mod rule;
 pub(crate) mod saga_search;
 mod stored_streams;
+mod survey;
 
 use std::any::Any;
 use std::sync::Arc;
@@ -47,6 +47,7 @@ pub use self::declaration::Shards;
 pub(crate) use self::dispatch::ShardDispatch;
 pub use self::parts::Sharded;
 use self::rule::Rule;
+pub use self::survey::ShardSurvey;
 use crate::base::placement::ShardIdentity;
 
 /// The shard that this node belongs to.
@@ -68,11 +69,6 @@ impl OwnShard {
     pub(crate) fn others(&self) -> impl Iterator<Item = &String> {
         let all = self.shards.applications().iter().enumerate();
         all.filter_map(|(number, application)| (number != self.number).then_some(application))
-    }
-
-    /// True if the program has declared [`Shards::strict`].
-    pub(crate) fn is_strict(&self) -> bool {
-        self.shards.is_strict
     }
 
     /// True if another shard must answer `message`. `asked` is the shard that the caller has chosen, if any. Otherwise

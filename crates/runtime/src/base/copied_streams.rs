@@ -54,7 +54,7 @@ impl CopiedStreams {
         event.tags.iter().try_for_each(|tag| rule.check_tag(tag))
     }
 
-    /// As [`check_shard`](Self::check_shard), for a stream that the program itself uses. A shard also reports such a
+    /// As [`check_shard`](Self::check_shard), for a stream that the program itself uses. A shard also refuses such a
     /// stream if it is undeclared. Each shard has its own copies, so those need no declaration.
     #[inline]
     pub(crate) fn admit_on_shard(&self, stream: &StreamName) -> Result<(), Fault> {

@@ -13,13 +13,12 @@ use super::placement::HashedShard;
 
 /// Checks what a program uses against the declarations of its `Shards`.
 ///
-/// Each `admit_…` method fails for a key of another shard. It also reports what the program has not declared, or fails
-/// for that if the shards are strict.
+/// Each `admit_…` method fails for a key of another shard, and for what the program has not declared.
 pub(crate) trait ShardRule: Send + Sync {
     /// The names of all shards.
     fn names(&self) -> Vec<String>;
 
-    /// Fails if `stream` belongs to another shard. Reports nothing, since a reader of the history may name any stream.
+    /// Fails if `stream` belongs to another shard. It may be undeclared, since a reader of the history may name any.
     fn check_stream(&self, stream: &StreamName) -> Result<(), Fault>;
 
     /// Admits a stream that the program loads, appends to or waits for. The stream may be that of a unique value.
@@ -42,7 +41,7 @@ pub(crate) trait ShardRule: Send + Sync {
     /// The check for the ids of a command. They need not be repeatable, so a hashed shard always draws its own.
     fn ids_of_commands(self: Arc<Self>) -> Arc<IdCheck>;
 
-    /// The check for ids that cannot be drawn for this shard. It takes any id, and reports that.
+    /// The check for ids that cannot be drawn for this shard. It takes any id, if the program has declared that.
     fn unplaced_ids(self: Arc<Self>) -> Arc<IdCheck>;
 
     /// `None` if the sagas and subscribers of `journal` cannot draw their ids for this shard.

@@ -15,7 +15,7 @@
 //! - [`import`]: skips the lines that are already recorded, and collects the others into batches.
 //! - [`batch`]: carries a batch to the leader, and brings back the *receipt*, which says how many lines are recorded.
 //! - [`recording`]: checks the lines on the leader, and commits their effects.
-//! - [`own_streams`]: on a strict shard, refuses the streams that have events from elsewhere.
+//! - [`own_streams`]: on one of several shards, refuses the streams that have events from elsewhere.
 //! - [`personal`]: encrypts the personal data in a line.
 //!
 //! [`export`] writes the history as such lines, and [`left_behind`] names what those lines lack.

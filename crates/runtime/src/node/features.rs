@@ -83,7 +83,7 @@ impl Node {
     /// that are already recorded under that name, so give each input a name of its own. The input must begin with
     /// those lines, and may have further ones.
     ///
-    /// On a strict shard, the lines of an export are appended to no stream that has events from elsewhere: the
+    /// Among several shards, the lines of an export are appended to no stream that has events from elsewhere: the
     /// import fails with `payload-mismatch`. `EventImport::check` and the command `events import-lines` check a whole
     /// file first, and a pipe batch by batch. That check ends at the first line without `stream`.
     pub fn import_events(&self, name: &str) -> EventImport<'static> {

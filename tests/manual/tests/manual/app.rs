@@ -23,8 +23,6 @@ pub(crate) struct App {
     pub(crate) list: Shards,
     pub(crate) shards: TestShards,
     pub(crate) broker: MemoryBroker,
-    /// False in the run without the declarations of the guide's list.
-    pub(crate) is_declared: bool,
     /// The number of calls of [`node`](Self::node).
     pub(crate) turn: Cell<usize>,
     pub(crate) has_asked_all: Cell<bool>,

@@ -120,7 +120,7 @@ mod microservices {
     contract! { OrdersApi: PlaceOrder }
 
     fn payments(count: usize) -> Shards {
-        let shards = Shards::hashed("payments", count).streams::<PaymentStream>().strict();
+        let shards = Shards::hashed("payments", count).streams::<PaymentStream>();
         shards.key(|cmd: &Charge| cmd.order).key(|cmd: &Refund| cmd.order)
     }
 

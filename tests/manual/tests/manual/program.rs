@@ -1,14 +1,15 @@
 //! Runs one program of the manual, and checks what the guide to shards says about it.
 //!
-//! | shards | declared                        | what must hold                                              |
-//! |--------|---------------------------------|-------------------------------------------------------------|
-//! | 1      | everything                      | the test passes                                             |
-//! | 4      | everything, and `strict`        | the test passes                                             |
-//! | 4      | only the keys and the `streams` | the start names something, or else the test passes here too |
+//! | shards | declared                        | what must hold                                           |
+//! |--------|---------------------------------|----------------------------------------------------------|
+//! | 1      | everything                      | the test passes                                          |
+//! | 4      | everything                      | the test passes                                          |
+//! | 4      | only the keys and the `streams` | the shards refuse something, or the test passes here too |
 //!
-//! The guide lists the program if that last run reports anything, or if the test asks all shards.
+//! The guide lists the program if the shards refuse anything in that last run, or if the test asks all shards.
 
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,6 +24,9 @@ use crate::app::{App, printed};
 
 const GUIDE: &str = include_str!("../../../../docs/guide/shards.md");
 const HEADING_OF_LIST: &str = "\n## The programs of this manual\n";
+
+/// Each refusal of an undeclared part has these words.
+const TO_DECLARE: &str = "to the `Shards`";
 
 /// Five minutes before the schedule of the guide is due.
 const START: &str = "2030-01-01T01:55:00Z";
@@ -123,7 +127,7 @@ impl Program {
     /// Returns true if the test has asked all shards.
     fn run_declared(&self, count: usize, test: Test<'_>) -> bool {
         eprintln!("shards: {count}, with all declarations");
-        let list = (self.declarations.add)((self.list)(count)).strict();
+        let list = (self.declarations.add)((self.list)(count));
         catga_testkit::run(7, async |host| {
             let app = self.start(host, list, true).await.unwrap_or_else(|error| panic!("{error}"));
             test(app.clone()).await;
@@ -134,22 +138,33 @@ impl Program {
     /// Returns when the shards notice that a declaration is missing, in the words of the guide.
     fn run_undeclared(&self, test: Test<'_>) -> Option<&'static str> {
         eprintln!("shards: 4, with only keys and streams");
-        catga_testkit::run(7, async |host| {
-            let app = match self.start(host, (self.list)(4), false).await {
-                Ok(app) => app,
-                Err(error) => {
-                    let remedies = ["`.local::<…>()`", "an application that imports the shards"];
-                    let error = error.to_string();
-                    assert!(remedies.iter().any(|remedy| error.contains(remedy)), "{error}");
-                    return Some("at the start");
+        let run = || {
+            catga_testkit::run(7, async |host| {
+                match self.start(host, (self.list)(4), false).await {
+                    Ok(app) => {
+                        test(app).await;
+                        None
+                    }
+                    Err(error) => Some(error.to_string()),
                 }
-            };
-            if reports_undeclared(&app) {
-                return Some("at the start");
+            })
+        };
+        match catch_unwind(AssertUnwindSafe(run)) {
+            Ok(None) => None,
+            Ok(Some(error)) => {
+                let remedies =
+                    [TO_DECLARE, "`.local::<…>()`", "an application that imports the shards"];
+                assert!(remedies.iter().any(|remedy| error.contains(remedy)), "{error}");
+                Some("at the start")
             }
-            test(app.clone()).await;
-            reports_undeclared(&app).then_some("at its first use")
-        })
+            // The test has unwrapped the refusal.
+            Err(panic)
+                if panic.downcast_ref().is_some_and(|text: &String| text.contains(TO_DECLARE)) =>
+            {
+                Some("at its first use")
+            }
+            Err(panic) => resume_unwind(panic),
+        }
     }
 
     async fn start(
@@ -169,13 +184,8 @@ impl Program {
         });
         let shards = shards.await?;
         let (turn, has_asked_all) = (Cell::new(0), Cell::new(false));
-        Ok(Rc::new(App { host, list, shards, broker, is_declared, turn, has_asked_all }))
+        Ok(Rc::new(App { host, list, shards, broker, turn, has_asked_all }))
     }
-}
-
-fn reports_undeclared(app: &App) -> bool {
-    let mut findings = app.nodes().flat_map(|node| node.health().findings);
-    findings.any(|finding| finding.code == "placement-undeclared")
 }
 
 /// Also without backticks, so that the code in a table can be compared with that of a test.

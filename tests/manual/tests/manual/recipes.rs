@@ -95,15 +95,13 @@ mod order_history {
                 let before = app.node_of(&order).state::<Order>(&order).at(At::Version(1)).await;
                 assert!(before.unwrap().state.is_open);
 
-                if app.is_declared {
-                    for node in app.nodes_without(&order) {
-                        let refusal = timeline(node).page(10).await.unwrap_err();
-                        assert_eq!(refusal.code(), catga::FaultCode::WrongShard);
-                        let of_operator = node.events().operators_tag(Tag::new("order", &order));
-                        assert_eq!(of_operator.page(10).await.unwrap().events, []);
-                        let live = timeline(node).live().next().await.unwrap();
-                        assert_eq!(live.unwrap_err().code(), catga::FaultCode::WrongShard);
-                    }
+                for node in app.nodes_without(&order) {
+                    let refusal = timeline(node).page(10).await.unwrap_err();
+                    assert_eq!(refusal.code(), catga::FaultCode::WrongShard);
+                    let of_operator = node.events().operators_tag(Tag::new("order", &order));
+                    assert_eq!(of_operator.page(10).await.unwrap().events, []);
+                    let live = timeline(node).live().next().await.unwrap();
+                    assert_eq!(live.unwrap_err().code(), catga::FaultCode::WrongShard);
                 }
             }
         });

@@ -4,7 +4,7 @@ use std::any::{Any, TypeId};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{KeyKind, Message, Request, StreamKey, StreamName};
+use catga_core::{Message, Request, StreamKey, StreamName};
 
 use super::parts::Declaration;
 use crate::base::message_type::MessageType;
@@ -22,8 +22,6 @@ type KeyOf = dyn Fn(&dyn Any) -> Option<StreamName> + Send + Sync;
 struct KeyedMessage {
     message: MessageType,
     key_of: Arc<KeyOf>,
-    /// False if the key is a tuple, or may be one.
-    has_one_part: bool,
 }
 
 /// The applications that run one program as shards, and the key that chooses the shard of each message.
@@ -32,7 +30,8 @@ struct KeyedMessage {
 /// [`Builder::shard`](crate::Builder::shard).
 ///
 /// Each stream, singleton and index is placed by a key, or declared as one for each shard; see
-/// [`Sharded`](crate::Sharded). A shard reports whatever is neither, or [refuses](Self::strict) it.
+/// [`Sharded`](crate::Sharded). A shard refuses whatever is neither, even if it is the only one. Its start fails for
+/// what the builder knows, such as a singleton. Anything else fails with `wrong-shard` when it is used.
 ///
 /// # Calls between shards
 /// - A direct call passes the edge layers on the shard of its key. A slow call passes them several times.
@@ -78,8 +77,6 @@ pub struct Shards {
     keys: Vec<KeyedMessage>,
     /// What the program has declared for its streams, indexes and other [parts](super::parts).
     pub(super) parts: Vec<Declaration>,
-    /// True if what is undeclared is refused, and not only reported.
-    pub(super) is_strict: bool,
     /// The names of the messages that [`local`](Self::local) has declared.
     pub(crate) local: Vec<&'static str>,
 }
@@ -124,7 +121,6 @@ impl Shards {
             placement: Arc::new(placement),
             keys: Vec::new(),
             parts: Vec::new(),
-            is_strict: false,
             local: Vec::new(),
         }
     }
@@ -138,17 +134,15 @@ impl Shards {
     ) -> Self {
         let key_of =
             move |message: &dyn Any| Some(StreamName::new("", &key(message.downcast_ref()?)));
-        self.keys.push(KeyedMessage {
-            message: MessageType::of::<M>(),
-            key_of: Arc::new(key_of),
-            has_one_part: K::key_kind() != KeyKind::Unknown,
-        });
+        self.keys.push(KeyedMessage { message: MessageType::of::<M>(), key_of: Arc::new(key_of) });
         self
     }
 
     /// Declares that `M` is never routed: a shard handles it itself. `M` may be a command or a query outside the
     /// contract, which then runs on the shard that sends it. It may also be an imported event with a subscriber, which
     /// then runs on every shard.
+    ///
+    /// A server does not start with a route for such a command, since a retry at another shard would run it again.
     pub fn local<M: Message>(mut self) -> Self {
         self.local.push(M::NAME);
         self
@@ -173,11 +167,6 @@ impl Shards {
     /// The messages that have a key.
     pub(crate) fn keyed(&self) -> impl Iterator<Item = MessageType> {
         self.keys.iter().map(|keyed| keyed.message)
-    }
-
-    /// True if no message has a key of several parts, such as `(tenant, number)`.
-    pub(super) fn all_keys_have_one_part(&self) -> bool {
-        self.keys.iter().all(|keyed| keyed.has_one_part)
     }
 
     pub(crate) fn has_key(&self, message: TypeId) -> bool {

@@ -23,8 +23,7 @@ const UNIQUE_CATEGORY: &str = "catga.unique";
 /// let shards = Shards::hashed("users", 4)
 ///     .index(EMAILS, Sharded::ByKey)
 ///     .singleton("bank-feed", Sharded::ByKey)
-///     .singleton("cleaner", Sharded::PerShard)
-///     .strict();
+///     .singleton("cleaner", Sharded::PerShard);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -40,7 +39,7 @@ pub enum Sharded {
 }
 
 /// The kinds of parts. Each kind has its own names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     /// The name is the category, as it is escaped in the names of streams.
     Stream,
@@ -125,6 +124,8 @@ impl Shards {
 
     /// Declares which shard has the events with the tag `name`, and the [guards](catga_core::Tx::require) on that tag.
     /// The value of the tag is the key. A tag needs this only if the program guards or reads events by it.
+    ///
+    /// A `name` that ends with `*` stands for all tags whose names begin with the text before it.
     pub fn tag(self, name: &str, sharded: Sharded) -> Self {
         self.declare(Kind::Tag, StreamName::new(name, "").category(), sharded)
     }
@@ -139,13 +140,6 @@ impl Shards {
     /// need this: those of [`placed`](Self::placed), and those whose journals were founded without such ids.
     pub fn ids_are_not_keys(self) -> Self {
         self.declare(Kind::Id, "", Sharded::PerShard)
-    }
-
-    /// Refuses whatever lacks a declaration, in place of the finding `placement-undeclared`. The start fails for what
-    /// the builder knows, such as a singleton. Anything else fails with `wrong-shard` when it is used.
-    pub fn strict(mut self) -> Self {
-        self.is_strict = true;
-        self
     }
 
     fn declare(mut self, kind: Kind, name: &str, sharded: Sharded) -> Self {
@@ -179,18 +173,22 @@ impl Shards {
         lists.map(|declared| declared.name.as_str()).filter(has_stream).collect()
     }
 
-    /// The declared name that covers the lease `name`, and the key of that lease. The whole name counts before a
-    /// pattern, and a longer pattern before a shorter one.
-    pub(super) fn name_and_key_of_lease<'a>(&'a self, name: &'a str) -> (&'a str, &'a str) {
-        if self.sharded(Part { kind: Kind::Lease, name }).is_some() {
+    /// The declared name that covers the lease or tag `name`, and the text for which its `*` stands. The whole name
+    /// counts before a pattern, and a longer pattern before a shorter one. Without a pattern, both results are `name`.
+    pub(super) fn declared_name_and_rest<'a>(
+        &'a self,
+        kind: Kind,
+        name: &'a str,
+    ) -> (&'a str, &'a str) {
+        if self.sharded(Part { kind, name }).is_some() {
             return (name, name);
         }
-        let leases = self.parts.iter().filter(|declared| declared.kind == Kind::Lease);
-        let matches = leases.filter_map(|declared| {
-            let key = name.strip_prefix(declared.name.strip_suffix('*')?)?;
-            Some((declared.name.as_str(), key))
+        let of_kind = self.parts.iter().filter(|declared| declared.kind == kind);
+        let matches = of_kind.filter_map(|declared| {
+            let rest = name.strip_prefix(declared.name.strip_suffix('*')?)?;
+            Some((declared.name.as_str(), rest))
         });
-        matches.min_by_key(|(_pattern, key)| key.len()).unwrap_or((name, name))
+        matches.min_by_key(|(_pattern, rest)| rest.len()).unwrap_or((name, name))
     }
 
     /// Fails if one part has two different declarations.
@@ -264,8 +262,7 @@ impl<'a> KeyOfStream<'a> {
 }
 
 impl Kind {
-    /// The parameter `kind` of the finding.
-    pub(super) fn word(self) -> &'static str {
+    fn word(self) -> &'static str {
         match self {
             Self::Stream => "stream",
             Self::Unique => "unique index",
@@ -302,7 +299,7 @@ impl Part<'_> {
             Kind::Stream => format!(
                 "a stream of `{name}` can begin again on each shard. If its key chooses the shard, add \
                  `.streams::<…>()` with its aggregate to the `Shards`. Otherwise add `.aggregate::<…>(Sharded::…)` \
-                 with `ByFirstPart`, `At` or `PerShard`"
+                 with `ByFirstPart` or `At`, or with `PerShard` if each shard has its own"
             ),
             Kind::Unique => format!(
                 "a value of `{name}` can have an owner on each shard. Add `.index(Unique::new({name:?}), \

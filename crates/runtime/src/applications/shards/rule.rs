@@ -5,79 +5,42 @@
 //! |-----------------------------|-------------------------|------------------|
 //! | placed by a key             | admitted                | `wrong-shard`    |
 //! | one for each shard          | admitted                | admitted         |
-//! | undeclared                  | reported                | reported         |
-//! | undeclared, and `strict`    | refused                 | refused          |
+//! | undeclared                  | `wrong-shard`           | `wrong-shard`    |
 //!
-//! The builder knows some parts, such as singletons, so the start reports those. It cannot know which streams a handler
-//! loads or which tags it requires, so those are reported at their first use. A single shard has all keys, and so
-//! reports and refuses nothing as undeclared.
+//! The builder knows some parts, such as singletons, so the start fails for those. It cannot know which streams a
+//! handler loads or which tags it requires, so those are refused at each use. A single shard refuses the same parts, so
+//! a program that passes its tests on one shard lacks no declaration on four.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{
     Condition, Fault, FaultCode, IdCheck, IndexName, Staged, StagedSend, StreamKey, StreamName, Tag,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;
-use parking_lot::Mutex;
 
-use super::Shards;
-use super::first_parts::PlacedBy;
 use super::parts::{KeyOfStream, Kind, Part};
+use super::{Sharded, Shards};
 use crate::base::placement::HashedShard;
 use crate::base::shard_rule::{OwnIds, ShardRule};
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
-use crate::{Finding, FindingCode};
 
 /// The key of the record that a journal has if its sagas and subscribers draw their [own ids](OwnIds).
 const OWN_IDS: &str = "catga.agenda/own-ids";
 
-/// At most this many leases are reported, and as many tags. A program may compute their names.
-const COMPUTED_NAMES_MAX: usize = 16;
-
 /// The rule, as it applies on one shard.
 pub(crate) struct Rule {
-    pub(super) shards: Shards,
+    shards: Shards,
     /// The index of this shard in the list of `shards`.
-    pub(super) number: usize,
-    /// The journal of the shard. It is set before the node runs any work.
-    pub(crate) journal: OnceLock<Weak<dyn Journal>>,
-    /// What has placed the stored streams of each category here, once that is known; see [`super::first_parts`].
-    pub(super) placed_categories: Mutex<BTreeMap<String, PlacedBy>>,
-    reported: Mutex<Vec<Reported>>,
+    number: usize,
     /// The record [`OWN_IDS`], once it has been found. It never changes.
     own_ids: OnceLock<OwnIds>,
 }
 
-struct Reported {
-    kind: Kind,
-    name: String,
-    finding: Finding,
-}
-
-/// Why a key may be on this shard.
-enum Standing {
-    Declared,
-    Undeclared,
-}
-
 impl Rule {
     pub(crate) fn new(shards: Shards, number: usize) -> Self {
-        Self {
-            shards,
-            number,
-            journal: OnceLock::new(),
-            placed_categories: Mutex::default(),
-            reported: Mutex::default(),
-            own_ids: OnceLock::new(),
-        }
-    }
-
-    /// One finding for each part that has been reported since the start of the node.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.reported.lock().iter().map(|reported| reported.finding.clone()).collect()
+        Self { shards, number, own_ids: OnceLock::new() }
     }
 
     /// Admits the streams of `category`, which the builder knows from their events.
@@ -99,18 +62,16 @@ impl Rule {
         self.require_declaration(Part { kind: Kind::List, name })
     }
 
-    /// True if this shard runs the singleton `name`. Fails if no shard would run it.
+    /// True if this shard runs the singleton `name`. Fails if it is undeclared, or if no shard would run it.
     pub(crate) fn runs_singleton(&self, name: &str) -> Result<bool, Fault> {
-        let (declared_name, key) = self.shards.name_and_key_of_lease(name);
+        let (declared_name, key) = self.shards.declared_name_and_rest(Kind::Lease, name);
         let part = Part { kind: Kind::Lease, name: declared_name };
         let Some(sharded) = self.shards.sharded(part) else {
-            self.object(part, &|| {
-                format!(
-                    "the singleton `{name}` runs on each shard. To run it once, add `.singleton({name:?}, \
-                     Sharded::ByKey)` to the `Shards`. If one on each shard is meant, declare `Sharded::PerShard`"
-                )
-            })?;
-            return Ok(true);
+            let message = format!(
+                "the singleton `{name}` would run on each shard. To run it once, add `.singleton({name:?}, \
+                 Sharded::ByKey)` to the `Shards`. If one on each shard is meant, declare `Sharded::PerShard`"
+            );
+            return Err(Fault::new(FaultCode::WrongShard, message));
         };
         let Some(key) = sharded.shard_key(key) else { return Ok(true) };
         match self.shards.placement.number_of(&key) {
@@ -149,72 +110,55 @@ impl Rule {
     /// Fails if the stream with this name belongs to another shard.
     pub(super) fn check_stored(&self, stream: &str) -> Result<(), Fault> {
         let Some(stream) = KeyOfStream::new(stream) else { return Ok(()) };
-        self.standing(stream.part(), &stream.key).map(drop)
+        self.check_key(stream.part(), &stream.key)
     }
 
-    /// Fails if `key` of `part` belongs to another shard. The key is escaped as in the name of a stream.
-    fn standing(&self, part: Part<'_>, key: &str) -> Result<Standing, Fault> {
-        let Some(sharded) = self.shards.sharded(part) else { return Ok(Standing::Undeclared) };
+    /// Fails if `part` is declared, and its `key` belongs to another shard.
+    fn check_key(&self, part: Part<'_>, key: &str) -> Result<(), Fault> {
+        self.shards.sharded(part).map_or(Ok(()), |sharded| self.check_owner(part, sharded, key))
+    }
+
+    /// Fails if `part` is undeclared, or if its `key` belongs to another shard.
+    fn admit(&self, part: Part<'_>, key: &str) -> Result<(), Fault> {
+        let sharded = self.shards.sharded(part).ok_or_else(|| undeclared(part))?;
+        self.check_owner(part, sharded, key)
+    }
+
+    /// `key` is escaped as in the name of a stream.
+    fn check_owner(&self, part: Part<'_>, sharded: Sharded, key: &str) -> Result<(), Fault> {
+        let Some(shard_key) = sharded.shard_key(key) else { return Ok(()) };
         let placement = &self.shards.placement;
-        let Some(shard_key) = sharded.shard_key(key) else { return Ok(Standing::Declared) };
         let owner = placement.number_of(&shard_key);
-        let here = Some(self.number);
-        if owner == here || self.shards.owner_by_first_part(part, key) == here {
-            return Ok(Standing::Declared);
+        if owner == Some(self.number) {
+            return Ok(());
         }
 
         let remedy = "read it there, or send a message with its key";
         Err(placement.wrong_shard(&part.describe(), owner, remedy))
     }
 
-    fn admit(&self, part: Part<'_>, key: &str) -> Result<(), Fault> {
-        match self.standing(part, key)? {
-            Standing::Declared => self.admit_as_stored(part, key),
-            Standing::Undeclared => self.object(part, &|| part.advice()),
-        }
-    }
-
     fn require_declaration(&self, part: Part<'_>) -> Result<(), Fault> {
-        if self.shards.sharded(part).is_some() {
-            return Ok(());
-        }
-        self.object(part, &|| part.advice())
+        self.shards.sharded(part).map(drop).ok_or_else(|| undeclared(part))
     }
 
-    /// Reports `part` once, or fails if the shards are strict.
-    pub(super) fn object(&self, part: Part<'_>, message: &dyn Fn() -> String) -> Result<(), Fault> {
-        if self.is_alone() {
-            return Ok(());
+    /// Splits the tag `member/7` into the part `member` and the value `7`. `None` for a tag of Catga itself.
+    fn part_and_value<'a>(&'a self, tag: &'a Tag) -> Option<(Part<'a>, &'a str)> {
+        let (name, value) = tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""));
+        if name.starts_with("catga.") {
+            return None;
         }
-        if self.shards.is_strict {
-            return Err(Fault::new(FaultCode::WrongShard, message()));
-        }
-
-        let Part { kind, name } = part;
-        let mut reported = self.reported.lock();
-        let of_kind = || reported.iter().filter(|known| known.kind == kind);
-        let is_full =
-            matches!(kind, Kind::Lease | Kind::Tag) && of_kind().count() >= COMPUTED_NAMES_MAX;
-        if is_full || of_kind().any(|known| known.name == name) {
-            return Ok(());
-        }
-        let finding = FindingCode::PlacementUndeclared.finding(message());
-        let finding = finding.with("kind", kind.word()).with("name", name);
-        tracing::warn!("{finding}");
-        reported.push(Reported { kind, name: name.to_owned(), finding });
-        Ok(())
+        let (name, _rest) = self.shards.declared_name_and_rest(Kind::Tag, name);
+        Some((Part { kind: Kind::Tag, name }, value))
     }
 }
 
 impl Shards {
     /// The number of the one shard that admits `stream`. `None` if the stream is undeclared, if each shard has its own,
-    /// or if no shard has its key. Also `None` if its whole key and its first part choose two shards that both admit it.
+    /// or if no shard has its key.
     pub(crate) fn owner_of_stream(&self, stream: &StreamName) -> Option<usize> {
         let stream = KeyOfStream::new(stream.as_str())?;
         let shard_key = self.sharded(stream.part())?.shard_key(&stream.key)?;
-        let owner = self.placement.number_of(&shard_key)?;
-        let other = self.owner_by_first_part(stream.part(), &stream.key);
-        other.is_none_or(|other| other == owner).then_some(owner)
+        self.placement.number_of(&shard_key)
     }
 }
 
@@ -233,12 +177,12 @@ impl ShardRule for Rule {
     }
 
     fn check_tag(&self, tag: &Tag) -> Result<(), Fault> {
-        let (part, value) = part_and_value(tag);
-        self.standing(part, value).map(drop)
+        let Some((part, value)) = self.part_and_value(tag) else { return Ok(()) };
+        self.check_key(part, value)
     }
 
     fn admit_tag(&self, tag: &Tag) -> Result<(), Fault> {
-        let (part, value) = part_and_value(tag);
+        let Some((part, value)) = self.part_and_value(tag) else { return Ok(()) };
         self.admit(part, value)
     }
 
@@ -259,7 +203,7 @@ impl ShardRule for Rule {
     }
 
     fn admit_lease(&self, name: &str) -> Result<(), Fault> {
-        let (name, key) = self.shards.name_and_key_of_lease(name);
+        let (name, key) = self.shards.declared_name_and_rest(Kind::Lease, name);
         self.admit(Part { kind: Kind::Lease, name }, key)
     }
 
@@ -278,7 +222,10 @@ impl ShardRule for Rule {
 
     fn unplaced_ids(self: Arc<Self>) -> Arc<IdCheck> {
         Arc::new(move |_id| {
-            self.require_declaration(Part { kind: Kind::Id, name: "" })?;
+            // Each id is a key of a single shard.
+            if !self.is_alone() {
+                self.require_declaration(Part { kind: Kind::Id, name: "" })?;
+            }
             Ok(true)
         })
     }
@@ -301,8 +248,7 @@ impl ShardRule for Rule {
     }
 }
 
-/// Splits the tag `member/7` into the part `member` and the value `7`.
-fn part_and_value(tag: &Tag) -> (Part<'_>, &str) {
-    let (name, value) = tag.as_str().split_once('/').unwrap_or((tag.as_str(), ""));
-    (Part { kind: Kind::Tag, name }, value)
+#[cold]
+fn undeclared(part: Part<'_>) -> Fault {
+    Fault::new(FaultCode::WrongShard, part.advice())
 }

@@ -3,11 +3,11 @@
 //! No data moves between shards. If a release gave the tenant `globex` to another shard, that tenant's account would
 //! begin again there, with no cents.
 //!
-//! | when                           | what is checked                      | a stream of another shard       |
-//! |--------------------------------|--------------------------------------|---------------------------------|
-//! | each start                     | the first events of the journal      | stops the start                 |
-//! | the list of shards has changed | all names of streams                 | stops the start                 |
-//! | any other start                | some names of each declared category | is reported, or stops if strict |
+//! | when                           | what is checked                      |
+//! |--------------------------------|--------------------------------------|
+//! | each start                     | the first events of the journal      |
+//! | the list of shards has changed | all names of streams                 |
+//! | any other start                | some names of each declared category |
 
 use std::ops::ControlFlow;
 
@@ -20,7 +20,7 @@ use super::{OwnShard, Sharded};
 
 /// How many events, and how many names of each category, a start with an unchanged list checks. That is enough to
 /// notice a changed function or declaration that reassigns many keys.
-pub(super) const SAMPLE: usize = 1000;
+const SAMPLE: usize = 1000;
 
 /// `has_list_changed` is true if the journal has not yet recorded the present list of shards.
 pub(super) async fn check(
@@ -32,7 +32,9 @@ pub(super) async fn check(
     let refusal = |stream: &str| {
         let why = format!(
             "this journal has the stream `{stream}`, whose key is not one of {}; no data moves, so each stored key \
-             must keep its shard; {TO_MOVE}",
+             must keep its shard. If only the declaration is new, and the same messages as before reach the stream \
+             here, declare `Sharded::ByFirstPart` if they have the first part of its key, or else \
+             `Sharded::PerShard`; {TO_MOVE}",
             shard.identity()
         );
         Fault::new(FaultCode::WrongState, why)
@@ -49,24 +51,17 @@ pub(super) async fn check(
         return Ok(());
     }
 
-    let placed = rule.shards.parts.iter().filter(|declared| declared.sharded != Sharded::PerShard);
+    let placed = shard.shards.parts.iter().filter(|declared| declared.sharded != Sharded::PerShard);
     for declared in placed {
         let Some(prefix) = declared.prefix_of_streams() else { continue };
-        if has_list_changed {
-            if let Some(stream) = find_foreign(shard, journal, &prefix, usize::MAX)? {
-                return Err(refusal(&stream));
-            }
-        } else if let Ok(Some(_stream)) = find_foreign(shard, journal, &prefix, SAMPLE) {
-            let part = declared.part();
-            rule.object(part, &|| {
-                format!(
-                    "this journal has {} that now belongs to another shard, which does not know it. No data moves, so \
-                     restore the function or the declaration under which it was stored",
-                    part.describe()
-                )
-            })?;
+        let foreign = if has_list_changed {
+            find_foreign(shard, journal, &prefix, usize::MAX)?
+        } else {
+            find_foreign(shard, journal, &prefix, SAMPLE).unwrap_or_default()
+        };
+        if let Some(stream) = foreign {
+            return Err(refusal(&stream));
         }
-        rule.report_first_parts(journal, declared.part())?;
     }
     Ok(())
 }

@@ -245,9 +245,6 @@ findings! {
         /// The program has sent a command with an empty or blank idempotency key, so an equal command with that key
         /// does not run.
         KeyEmpty = "key-empty" (command), Day, "A command has an empty idempotency key";
-        /// A stream, an index, a singleton or the like exists on each shard, and the program has not
-        /// [declared](../guide/shards.md#what-belongs-where) where it belongs. The message has the declaration to write.
-        PlacementUndeclared = "placement-undeclared" (pub kind, name), Process, "The shards lack a declaration";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
         /// A command with `Some(None)` or a similar value has got a recorded answer, which may be that of the command

@@ -98,7 +98,7 @@ impl EventImport<'_> {
     /// # Errors
     /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
     /// recorded. The fault is `payload-mismatch` if the input does not begin with the events already imported under
-    /// this name, or if an export would append to a stream of a strict shard that has events from elsewhere.
+    /// this name, or if an export would append to a stream of a shard that has events from elsewhere.
     ///
     /// # Cancel safety
     /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.
@@ -110,8 +110,8 @@ impl EventImport<'_> {
     /// with the same input, since that checks only one batch at a time. Without shards, it does not read `reader`.
     ///
     /// # Errors
-    /// With `payload-mismatch`, if the shards are strict and the import would append to a stream that has events from
-    /// elsewhere. A bad line only ends the check, and `read` reports it.
+    /// With `payload-mismatch`, if the import would append to a stream that has events from elsewhere.
+    /// A bad line only ends the check, and `read` reports it.
     pub async fn check(&mut self, reader: impl AsyncRead + Send) -> Result<(), Fault> {
         self.check_chunks(chunks_of(pin!(reader))).await
     }

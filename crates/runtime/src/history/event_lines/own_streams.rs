@@ -3,8 +3,6 @@
 //! Suppose that a singleton of a new shard has booked the lines of a feed again. The import would add the same
 //! bookings to those streams. So the importer counts the lines of each stream, and each batch says how many events its
 //! streams must have. The leader stores nothing for this, and a repeated import counts the skipped lines too.
-//!
-//! Only strict shards refuse such a batch. Others log a warning, since a program may append a later export on purpose.
 
 use std::collections::BTreeMap;
 
@@ -62,13 +60,6 @@ pub(super) async fn check_all(journal: &dyn Journal, versions: &Versions) -> Res
         check(versions, &stream, last.map_or(0, |event| event.meta.version))?;
     }
     Ok(())
-}
-
-/// Logs the first stream for which [`check_all`] fails.
-pub(super) async fn warn_of_all(journal: &dyn Journal, versions: &Versions) {
-    if let Err(fault) = check_all(journal, versions).await {
-        tracing::warn!("the import goes on, but strict shards would refuse it: {fault}");
-    }
 }
 
 /// Fails if `versions` has another number of events for `stream` than `found`.

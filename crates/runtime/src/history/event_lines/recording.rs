@@ -68,7 +68,7 @@ struct StagedLine {
 /// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
 /// in its next batch, and gets the fault there. So a fault about a line is always about the batch's first line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
-    let Batch { name, after, lines, mut versions } = decode(batch)?;
+    let Batch { name, after, lines, versions } = decode(batch)?;
     let commands = &*inner.commands;
     let node = &commands.node;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
@@ -95,10 +95,6 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
     }
 
     commands.admission.throttle.wait_in_background(node).await;
-    if shard.is_some_and(|own| !own.is_strict()) {
-        own_streams::warn_of_all(journal, &versions).await;
-        versions.clear();
-    }
     let staging = Staging {
         commands,
         types: &PortableEvents::of(inner)?.types,

@@ -123,13 +123,8 @@ fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
         }
     }
 
-    let running = rule.clone();
-    assembly.sagas.push(Box::new(move |_, jobs, _| {
-        running.journal.get_or_init(|| Arc::downgrade(&jobs.scheduler.commands.node.journal));
-    }));
     assembly.copied.of_shard = Some(rule.clone());
-    assembly.catalog.shard_rule = Some(rule.clone());
-    assembly.checks.add(Arc::new(move || Some(rule.findings())));
+    assembly.catalog.shard_rule = Some(rule);
 }
 
 /// Visits the contract of the shards on a node that belongs to one of them, and routes each message by its key.

@@ -147,7 +147,11 @@ impl Search {
 }
 
 fn future_shards() -> Shards {
-    hashed(4).streams::<Guest>()
+    with_guests(hashed(4))
+}
+
+fn with_guests(shards: Shards) -> Shards {
+    shards.streams::<Guest>()
 }
 
 fn with_portable_events(builder: Builder) -> Builder {
@@ -267,15 +271,17 @@ async fn the_only_shard_becomes_one_of_four_only_without_streams_of_the_others()
 
     // No command has run here, and the stream of another shard begins late.
     let dir = &root.path().join("imported");
-    let node = start_in(with_portable_events(alone(&hashed(1), 0)), dir).await.expect("it starts");
+    let portable = |count| with_portable_events(alone(&with_guests(hashed(count)), 0));
+    let node = start_in(portable(1), dir).await.expect("it starts");
     let lines = booking(0).repeat(1100) + &booking(1);
     node.import_events("old").read(lines.as_bytes()).await.expect("imported");
     node.shutdown().await;
-    assert_refused(start_in(with_portable_events(alone(&hashed(4), 0)), dir).await, RECIPE);
+    assert_refused(start_in(portable(4), dir).await, RECIPE);
 
-    // The program has not declared its streams, so any of them may belong to another shard.
+    // The program no longer declares a stream that it has stored, so that stream may belong to another shard.
     let dir = &root.path().join("undeclared");
-    let node = start_in(alone(&hashed(1), 0), dir).await.expect("it starts");
+    let counting = hashed(1).streams::<Counter>();
+    let node = start_in(alone(&counting, 0), dir).await.expect("it starts");
     node.append([Counted { name: "visits".into() }]).await.expect("appended");
     node.shutdown().await;
     assert_refused(start_in(alone(&hashed(4), 0), dir).await, RECIPE);
@@ -510,10 +516,11 @@ fn the_export_follows_each_way_to_place_a_stream() {
         assert_eq!(line_counts(declared(Sharded::At("3"))).await, ([0, 0, 0, 20], 0));
         assert_eq!(line_counts(declared(Sharded::PerShard)).await, ([0; 4], 20));
 
-        // Messages reach an invoice by its account, so its whole key must not send it to another shard.
-        let (of_shards, unplaced) = line_counts(declared(Sharded::ByKey)).await;
-        assert_eq!(of_shards, [0, 0, 20 - unplaced, 0]);
-        assert!(unplaced > 0);
+        let mut by_whole_keys = [0; 4];
+        for number in 0..20_u64 {
+            by_whole_keys[hashed(4).number_of(&(2_u64, number)).expect("a shard")] += 1;
+        }
+        assert_eq!(line_counts(declared(Sharded::ByKey)).await, (by_whole_keys, 0));
     });
 }
 

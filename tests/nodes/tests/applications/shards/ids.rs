@@ -10,8 +10,8 @@ use catga_tests::{TestCluster, copy_dir};
 
 use super::bank::{MINUTE, MemoryCalls, Shards, run};
 use super::placement::{
-    Counted, Counter, Deed, Invoice, Issued, Pay, Payer, act, assert_reports, assert_wrong_shard,
-    four, keyed, shard, start, try_start,
+    Counted, Counter, Deed, Invoice, Issued, Pay, Payer, act, assert_wrong_shard, four, keyed, one,
+    shard, start, try_start,
 };
 use catga::prelude::*;
 
@@ -40,7 +40,7 @@ async fn counted(node: &Node) -> Vec<String> {
 #[test]
 fn a_new_id_finds_its_stream_again() {
     run(1, async |host| {
-        let nodes = start(&host, four().streams::<Counter>().strict()).await;
+        let nodes = start(&host, four().streams::<Counter>()).await;
         for customer in 0..40 {
             let id = act(&nodes[0], &customer.to_string(), Deed::CountNew).await.expect("counted");
             assert_eq!(act(&nodes[1], &id, Deed::Count(id.clone())).await, Ok("2".into()));
@@ -51,7 +51,7 @@ fn a_new_id_finds_its_stream_again() {
 #[test]
 fn a_saga_and_its_child_get_the_events_of_their_ids() {
     run(1, async |host| {
-        let shards = four().streams::<Counter>().strict();
+        let shards = four().streams::<Counter>();
         let nodes = start(&host, shards.clone()).await;
         for customer in 0..30 {
             let key = customer.to_string();
@@ -65,8 +65,7 @@ fn a_saga_and_its_child_get_the_events_of_their_ids() {
 #[test]
 fn a_subscriber_draws_the_ids_of_its_shard() {
     run(1, async |host| {
-        let shards =
-            four().streams::<Counter>().aggregate::<Invoice>(Sharded::ByFirstPart).strict();
+        let shards = four().streams::<Counter>().aggregate::<Invoice>(Sharded::ByFirstPart);
         let nodes = try_start(&host, &shards, |builder| builder.service(|_| Counts)).await;
         let nodes = nodes.expect("they start");
         for number in 0..20 {
@@ -80,7 +79,7 @@ fn a_subscriber_draws_the_ids_of_its_shard() {
 #[test]
 fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
     run(1, async |host| {
-        let shards = four().streams::<Counter>().strict();
+        let shards = four().streams::<Counter>();
         let calls = MemoryCalls::new();
         let cluster = TestCluster::on_raft(&host, 1, 3);
         let nodes = cluster.start_all(|_| shard(&calls, &shards, 0)).await;
@@ -95,7 +94,7 @@ fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
 /// After a restore, repeated work must get the ids that a bank has seen already. `tests/golden/shards/hashed` is shard 0
 /// of four, and lacks the record by which sagas draw their ids.
 #[tokio::test]
-async fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
+async fn an_older_journal_keeps_the_ids_of_its_sagas() {
     let root = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/shards"), root.path());
     let start = async |shards: &Shards, dir: &str| {
@@ -103,21 +102,19 @@ async fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
         let data = DataDir::new(root.path().join(dir)).segment_bytes(4096);
         Box::pin(builder.data_dir(data).start()).await.expect("it starts")
     };
-    let shards = keyed(Shards::hashed("accounts", 4)).streams::<Counter>();
+    let shards = keyed(Shards::hashed("accounts", 4)).streams::<Counter>().ids_are_not_keys();
     let old = start(&shards, "hashed").await;
 
     let id = act(&old, "0", Deed::CountNew).await.expect("a command draws its ids");
     assert_eq!(shards.number_of(&id), Some(0));
-    assert_reports(&old, &[]);
 
-    let alone = start(&keyed(Shards::hashed("club", 1)), "alone").await;
+    let alone = start(&one(), "alone").await;
     for number in 0..10 {
         let id = async |node: &Node| {
             node.send(Pay("0".into(), Payer::Nobody)).key(format!("k{number}")).await
         };
         assert_eq!(id(&old).await.expect("an id"), id(&alone).await.expect("an id"));
     }
-    assert_reports(&old, &[ADVICE]);
     let undrawn = old.send(Pay("0".into(), Payer::Nobody)).key("k").await;
     assert_ne!(undrawn.expect("an id"), DRAWN);
     old.shutdown().await;
@@ -125,21 +122,16 @@ async fn an_older_journal_keeps_the_ids_of_its_sagas_and_reports_them() {
 }
 
 #[test]
-fn placed_shards_report_or_refuse_their_ids() {
+fn placed_shards_refuse_undeclared_ids() {
     run(1, async |host| {
         let shards = keyed(Shards::placed("club", ["eu", "us"], |key| key.parse().ok()))
             .aggregate::<Counter>(Sharded::PerShard);
         let nodes = start(&host, shards.clone()).await;
-        act(&nodes[0], "0", Deed::CountNew).await.expect("it is only reported");
-        nodes[0].send(Pay("1".into(), Payer::Nobody)).await.expect("it is only reported");
-        nodes.iter().for_each(|node| assert_reports(node, &[ADVICE]));
-
-        let nodes = start(&host, shards.clone().strict()).await;
         assert_wrong_shard(act(&nodes[0], "0", Deed::CountNew).await, ADVICE);
         let paid = nodes[0].send(Pay("0".into(), Payer::Nobody)).deadline(MINUTE).await;
         assert!(paid.is_err(), "the saga pauses: {paid:?}");
 
-        let nodes = start(&host, shards.ids_are_not_keys().strict()).await;
+        let nodes = start(&host, shards.ids_are_not_keys()).await;
         act(&nodes[0], "0", Deed::CountNew).await.expect("it is declared");
         nodes[0].send(Pay("1".into(), Payer::Nobody)).await.expect("it is declared");
     });
@@ -148,7 +140,7 @@ fn placed_shards_report_or_refuse_their_ids() {
 /// `GOLDEN_SHARD_IDS=DIR` writes such a directory.
 #[tokio::test]
 async fn a_stored_saga_keeps_its_drawn_id() {
-    let shards = four().streams::<Counter>().strict();
+    let shards = four().streams::<Counter>();
     let start = async |dir: &Path| {
         let builder = shard(&MemoryCalls::new(), &shards, 0).name("golden").saga_id_salt(7);
         let builder = builder.data_dir(DataDir::new(dir).segment_bytes(4096));

@@ -1,4 +1,4 @@
-//! What belongs where: each stream, index, singleton, lease and guard is declared, or else reported or refused.
+//! What belongs where: each stream, index, singleton, lease and guard is declared, or else refused.
 
 use std::sync::Arc;
 
@@ -15,8 +15,6 @@ use catga::prelude::*;
 const EMAILS: Unique = Unique::new("email");
 /// It has the name of the unique index, and a declaration of its own.
 const HASHES: BlindIndex = BlindIndex::new("email");
-
-const TWO_SHARDS: &str = "one stream can exist on two shards";
 
 /// Does something on the shard of its key, and replies with a text.
 #[derive(Command, Serialize, Deserialize)]
@@ -169,6 +167,10 @@ pub(super) fn four() -> Shards {
     keyed(Shards::hashed("club", 4))
 }
 
+pub(super) fn one() -> Shards {
+    keyed(Shards::hashed("club", 1))
+}
+
 pub(super) fn shard(calls: &MemoryCalls, shards: &Shards, number: usize) -> Builder {
     let name = &shards.applications()[number];
     let import = Import::sharded(shards.clone(), |_| calls.of(name)).contract::<Api>();
@@ -199,22 +201,6 @@ pub(super) async fn start(host: &Arc<VirtualHost>, shards: Shards) -> Vec<Node> 
 
 pub(super) async fn act(node: &Node, key: &str, deed: Deed) -> Answer<String, Declined> {
     node.send(Do(key.to_owned(), deed)).await
-}
-
-/// The messages of the findings about undeclared parts.
-pub(super) fn reports(node: &Node) -> Vec<String> {
-    let findings = node.health().findings.into_iter();
-    let undeclared = findings.filter(|finding| finding.code == "placement-undeclared");
-    undeclared.map(|finding| finding.message).collect()
-}
-
-#[track_caller]
-pub(super) fn assert_reports(node: &Node, expected: &[&str]) {
-    let reports = reports(node);
-    assert_eq!(reports.len(), expected.len(), "{reports:#?}");
-    for text in expected {
-        assert!(reports.iter().any(|report| report.contains(text)), "{text}: {reports:#?}");
-    }
 }
 
 #[track_caller]
@@ -248,34 +234,29 @@ fn the_start_names_each_undeclared_part_that_the_builder_knows() {
             "`.list(…::TENANT)`",
             r#"`.singleton("feed", Sharded::ByKey)`"#,
         ];
-        let nodes = try_start(&host, &four(), with_all_known_parts).await.expect("they start");
-        nodes.iter().for_each(|node| assert_reports(node, &declarations));
+        for shards in [four(), one()] {
+            let refusal = try_start(&host, &shards, with_all_known_parts).await;
+            let refusal = refusal.expect_err("they lack declarations").to_string();
+            for declaration in declarations {
+                assert_eq!(refusal.matches(declaration).count(), 1, "{declaration}: {refusal}");
+            }
 
-        let refusal = try_start(&host, &four().strict(), with_all_known_parts).await;
-        let refusal = refusal.expect_err("strict shards refuse").to_string();
-        for declaration in declarations {
-            assert_eq!(refusal.matches(declaration).count(), 1, "{declaration}: {refusal}");
-        }
-
-        let declared = four()
-            .aggregate::<Invoice>(Sharded::ByFirstPart)
-            .list(Invoice::TENANT)
-            .index(EMAILS, Sharded::PerShard)
-            .index(HASHES, Sharded::ByKey)
-            .singleton("feed", Sharded::ByKey);
-        let alone = keyed(Shards::hashed("club", 1));
-        for shards in [declared.clone(), declared.strict(), alone.clone(), alone.strict()] {
-            let nodes = try_start(&host, &shards, with_all_known_parts).await.expect("they start");
-            assert_reports(&nodes[0], &[]);
+            let declared = shards
+                .aggregate::<Invoice>(Sharded::ByFirstPart)
+                .list(Invoice::TENANT)
+                .index(EMAILS, Sharded::PerShard)
+                .index(HASHES, Sharded::ByKey)
+                .singleton("feed", Sharded::ByKey);
+            try_start(&host, &declared, with_all_known_parts).await.expect("they start");
         }
     });
 }
 
 #[test]
-fn what_only_a_handler_knows_is_named_at_its_first_use() {
+fn what_only_a_handler_knows_is_refused_at_each_use() {
     /// A deed, the text that names its part, and the declaration of that part.
     type Case = (fn() -> Deed, &'static str, fn(Shards) -> Shards);
-    let cases: [Case; 5] = [
+    let cases: [Case; 6] = [
         (
             || Deed::Count("all".into()),
             "a stream of `counter`",
@@ -296,26 +277,28 @@ fn what_only_a_handler_knows_is_named_at_its_first_use() {
             r#"`.tag("member", Sharded::ByKey)`"#,
             |shards| shards.tag("member", Sharded::PerShard),
         ),
+        (
+            || Deed::Guard("ann".into()),
+            "the tag `member`",
+            |shards| shards.tag("mem*", Sharded::PerShard),
+        ),
         (|| Deed::Remind, "a send of `club.do`", |shards| shards.sends::<Do>()),
     ];
     for (deed, text, declare) in cases {
         run(1, async |host| {
             // The reminder counts, which is not the subject here.
             let is_send = matches!(deed(), Deed::Remind);
-            let shards = if is_send { four().streams::<Counter>() } else { four() };
+            for shards in [four(), one()] {
+                let shards = if is_send { shards.streams::<Counter>() } else { shards };
 
-            let nodes = start(&host, shards.clone()).await;
-            assert_reports(&nodes[1], &[]);
-            for _ in 0..2 {
-                act(&nodes[0], "1", deed()).await.expect("it is only reported");
+                let nodes = start(&host, shards.clone()).await;
+                for _ in 0..2 {
+                    assert_wrong_shard(act(&nodes[0], "1", deed()).await, text);
+                }
+
+                let nodes = start(&host, declare(shards)).await;
+                act(&nodes[0], "1", deed()).await.expect("it is declared");
             }
-            assert_reports(&nodes[1], &[text]);
-
-            let nodes = start(&host, shards.clone().strict()).await;
-            assert_wrong_shard(act(&nodes[0], "1", deed()).await, text);
-
-            let nodes = start(&host, declare(shards).strict()).await;
-            act(&nodes[0], "1", deed()).await.expect("it is declared");
         });
     }
 }
@@ -325,7 +308,7 @@ fn a_placed_singleton_runs_once_for_all_shards() {
     let cases = [(Sharded::ByKey, "2"), (Sharded::At("3"), "2"), (Sharded::PerShard, "5")];
     for (sharded, next_count) in cases {
         run(1, async |host| {
-            let shards = four().streams::<Counter>().singleton("feed", sharded).strict();
+            let shards = four().streams::<Counter>().singleton("feed", sharded);
             let nodes = try_start(&host, &shards, with_feed).await.expect("they start");
             host.sleep(5 * MINUTE).await;
             assert_eq!(act(&nodes[0], "1", Deed::Count("1".into())).await, Ok(next_count.into()));
@@ -358,7 +341,7 @@ fn a_placed_value_has_one_owner_on_all_shards() {
     run(1, async |host| {
         // The name of a stream escapes this address twice.
         let email = "a/b%2F@example.com";
-        let shards = four().index(EMAILS, Sharded::ByKey).index(HASHES, Sharded::ByKey).strict();
+        let shards = four().index(EMAILS, Sharded::ByKey).index(HASHES, Sharded::ByKey);
         let other = ((shards.number_of(email).expect("hashed") + 1) % 4).to_string();
         let nodes = start(&host, shards).await;
         let mut owners = 0;
@@ -371,7 +354,7 @@ fn a_placed_value_has_one_owner_on_all_shards() {
             assert_wrong_shard(act(&nodes[0], &other, deed).await, "a value of the index `email`");
         }
 
-        let nodes = start(&host, four().index(EMAILS, Sharded::ByFirstPart).strict()).await;
+        let nodes = start(&host, four().index(EMAILS, Sharded::ByFirstPart)).await;
         for number in 0..8 {
             let claim = || Deed::ClaimInTenant("2".into(), format!("user-{number}"));
             assert_wrong_shard(act(&nodes[0], "1", claim()).await, "`club-2`");
@@ -384,91 +367,33 @@ fn a_placed_value_has_one_owner_on_all_shards() {
 fn the_streams_of_a_tenant_stay_on_its_shard() {
     run(1, async |host| {
         let issue = |number| Deed::Issue("2".into(), number);
-        let nodes = start(&host, four().aggregate::<Invoice>(Sharded::ByFirstPart).strict()).await;
+        let nodes = start(&host, four().aggregate::<Invoice>(Sharded::ByFirstPart)).await;
         for number in 0..20 {
             act(&nodes[0], "2", issue(number)).await.expect("it is the tenant's shard");
             assert_wrong_shard(act(&nodes[0], "1", issue(number)).await, "`club-2`");
         }
-
-        // No message has the whole key of an invoice, so `.streams` can only have meant the tenant.
-        let nodes = start(&host, four().streams::<Invoice>()).await;
-        for number in 0..20 {
-            act(&nodes[0], "2", issue(number)).await.expect("it is only reported");
-        }
-        assert_reports(&nodes[2], &[TWO_SHARDS]);
-
-        // With such a message, each invoice stays on the shard of its whole key.
-        let by_pair = Shards::hashed("club", 4)
-            .key(|command: &Do| command.0.clone())
-            .key(|command: &Pay| (command.0.clone(), 0_u32))
-            .streams::<Invoice>();
-        let nodes = start(&host, by_pair.clone()).await;
-        for number in 0..20 {
-            let is_there = by_pair.number_of(&("2", number)) == Some(2);
-            assert_eq!(act(&nodes[0], "2", issue(number)).await.is_ok(), is_there);
-        }
-    });
-}
-
-/// The numbers of the invoices of `tenant` whose whole keys are, or are not, on shard 2.
-fn invoices(tenant: &str, is_on_two: bool) -> impl Iterator<Item = u32> {
-    (0..).filter(move |number| (four().number_of(&(tenant, *number)) == Some(2)) == is_on_two)
-}
-
-async fn issue_by_whole_key(node: &Node, tenant: &str, number: u32) -> Answer<String, Declined> {
-    act(node, &format!("{tenant}/{number}"), Deed::Issue(tenant.into(), number)).await
-}
-
-#[test]
-fn a_shard_with_streams_by_whole_keys_begins_none_by_a_first_part() {
-    run(1, async |host| {
-        let nodes = start(&host, four().streams::<Invoice>()).await;
-        for number in invoices("1", true).take(2) {
-            issue_by_whole_key(&nodes[0], "1", number).await.expect("issued");
-        }
-        for number in invoices("2", false).take(5) {
-            issue_by_whole_key(&nodes[0], "2", number).await.expect("issued");
-            let by_tenant = act(&nodes[0], "2", Deed::Issue("2".into(), number)).await;
-            assert_wrong_shard(by_tenant, "send a message with its whole key");
-        }
-        nodes.iter().for_each(|node| assert_reports(node, &[]));
     });
 }
 
 #[test]
-fn a_shard_with_streams_by_first_parts_says_so_and_refuses_whole_keys_after_a_restart() {
+fn a_stream_that_is_placed_by_its_whole_key_begins_on_no_second_shard() {
     run(1, async |host| {
         let shards = four().streams::<Invoice>();
-        let start = async || {
-            let calls = MemoryCalls::new();
-            let mut nodes = Vec::new();
-            for number in 0..3 {
-                let builder = shard(&calls, &shards, number).host(host.clone());
-                let started = Box::pin(builder.data_dir(&*format!("/{number}")).start()).await;
-                nodes.push(started.expect("it starts"));
-            }
-            nodes
-        };
-        let nodes = start().await;
-        let own = invoices("2", false).next().expect("a number");
-        act(&nodes[2], "2", Deed::Issue("2".into(), own)).await.expect("it is only reported");
-        for node in nodes {
-            node.shutdown().await;
+        let nodes = start(&host, shards.clone()).await;
+        for number in 0..20 {
+            let issue = || Deed::Issue("2".into(), number);
+            let whole_key = format!("2/{number}");
+            let by_tenant = act(&nodes[0], "2", issue()).await;
+            assert_eq!(by_tenant.is_ok(), shards.number_of(&("2", number)) == Some(2));
+            act(&nodes[0], &whole_key, issue()).await.expect("it is the invoice's shard");
         }
-
-        let nodes = start().await;
-        assert_reports(&nodes[2], &[TWO_SHARDS]);
-        assert!(!reports(&nodes[2])[0].contains("ByFirstPart"), "that may move stored keys");
-        let foreign = invoices("1", true).next().expect("a number");
-        assert_wrong_shard(issue_by_whole_key(&nodes[2], "1", foreign).await, TWO_SHARDS);
-        act(&nodes[2], "2", Deed::Issue("2".into(), own)).await.expect("it goes on");
     });
 }
 
 #[test]
 fn a_counter_at_a_fixed_key_counts_for_all_shards() {
     run(1, async |host| {
-        let nodes = start(&host, four().aggregate::<Counter>(Sharded::At("3")).strict()).await;
+        let nodes = start(&host, four().aggregate::<Counter>(Sharded::At("3"))).await;
         for (count, node) in (1..).zip(&nodes) {
             assert_eq!(act(node, "3", Deed::Count("0".into())).await, Ok(format!("{count}")));
         }
@@ -479,7 +404,7 @@ fn a_counter_at_a_fixed_key_counts_for_all_shards() {
 #[test]
 fn a_placed_tag_has_its_guards_and_its_events_on_one_shard() {
     run(1, async |host| {
-        let shards = four().streams::<Counter>().tag("member", Sharded::ByKey).strict();
+        let shards = four().streams::<Counter>().tag("member", Sharded::ByKey);
         let nodes = start(&host, shards).await;
         for deed in [Deed::Guard, Deed::Tagged] {
             act(&nodes[0], "2", deed("2".into())).await.expect("it is the member's shard");
@@ -491,7 +416,7 @@ fn a_placed_tag_has_its_guards_and_its_events_on_one_shard() {
 #[test]
 fn a_read_of_one_stream_may_select_by_an_undeclared_tag() {
     run(1, async |host| {
-        let nodes = start(&host, four().streams::<Counter>().strict()).await;
+        let nodes = start(&host, four().streams::<Counter>()).await;
         act(&nodes[2], "2", Deed::Tagged("1".into())).await.expect("recorded");
 
         let by_tag = nodes[2].events().tag(Tag::new("member", &"1"));
@@ -512,15 +437,10 @@ fn only_its_shard_grants_a_placed_lease() {
             let expected = if number == 2 { None } else { Some(FaultCode::WrongShard) };
             assert_eq!(placed.err().map(|fault| fault.code()), expected);
             let _held = node.lease("image").acquire().await.expect("each shard has its own");
-            assert_reports(node, &[]);
         }
 
-        for number in 0..40 {
-            let _held =
-                nodes[0].lease(format!("printer-{number}")).acquire().await.expect("only reported");
-        }
-        let reports = reports(&nodes[0]);
-        assert_eq!(reports.len(), 16, "computed names do not fill the health");
-        assert!(reports.iter().any(|report| report.contains(r#"`.lease("printer-0", "#)));
+        let refusal = nodes[0].lease("printer").try_acquire().await.err();
+        let refusal = refusal.expect("each shard would have a holder");
+        assert!(refusal.message().contains(r#"`.lease("printer", "#), "{refusal}");
     });
 }

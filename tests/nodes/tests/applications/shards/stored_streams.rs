@@ -1,22 +1,24 @@
 //! A release must leave each stored key on its shard, however late the journal has got that key.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use catga::applications::Sharded;
+use catga::tools::check_shards;
 use catga::{DataDir, StartError, Unique};
 use catga_testkit::VirtualHost;
 
 use super::bank::{MemoryCalls, Shards, assert_refused, run};
-use super::placement::{Counter, Deed, act, assert_reports, keyed, shard};
+use super::placement::{Counter, Deed, Invoice, act, four, keyed, shard};
 use catga::prelude::*;
+
+const EMAILS: Unique = Unique::new("email");
 
 /// Shard 0 has all keys except `moved`.
 fn shards(count: usize, moved: &'static str) -> Shards {
     let names = ["first", "second", "third"].into_iter().take(count);
     let place = move |key: &str| Some(if key == moved { count - 1 } else { 0 });
-    keyed(Shards::placed("club", names, place))
-        .streams::<Counter>()
-        .index(Unique::new("email"), Sharded::ByKey)
+    keyed(Shards::placed("club", names, place)).streams::<Counter>().index(EMAILS, Sharded::ByKey)
 }
 
 async fn start(host: &Arc<VirtualHost>, shards: Shards) -> Result<Node, StartError> {
@@ -45,13 +47,55 @@ fn an_appended_shard_takes_no_stored_key() {
         }
 
         // The same list, with a function that moves the only value of the index.
-        let refused = start(&host, shards(2, "ann").strict()).await;
-        assert_refused(refused, "a value of the index `email` that now belongs to another shard");
-        let node = start(&host, shards(2, "ann")).await.expect("it is only reported");
-        assert_reports(&node, &["now belongs to another shard"]);
-        node.shutdown().await;
+        assert_refused(start(&host, shards(2, "ann")).await, "`catga.unique/email/ann`");
 
-        let node = start(&host, shards(3, "unused")).await.expect("all stored keys stay");
-        assert_reports(&node, &[]);
+        start(&host, shards(3, "unused")).await.expect("all stored keys stay");
     });
+}
+
+/// Starts shard 0 of four on `dir`.
+async fn start_in(dir: &Path, shards: &Shards) -> Result<Node, StartError> {
+    Box::pin(shard(&MemoryCalls::new(), shards, 0).data_dir(dir).start()).await
+}
+
+#[tokio::test]
+async fn data_that_was_stored_without_a_place_needs_a_declaration_that_fits_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let declared = |invoices, others| {
+        four().aggregate::<Invoice>(invoices).aggregate::<Counter>(others).index(EMAILS, others)
+    };
+    let per_shard = declared(Sharded::PerShard, Sharded::PerShard);
+    let node = start_in(dir.path(), &per_shard).await.expect("it starts");
+    for number in 0..20 {
+        let name = format!("name-{number}");
+        act(&node, "0", Deed::Issue("0".into(), number)).await.expect("issued");
+        act(&node, "0", Deed::Count(name.clone())).await.expect("counted");
+        act(&node, "0", Deed::Claim(name, 1)).await.expect("claimed");
+    }
+    node.shutdown().await;
+    drop(node);
+
+    let assert_listed = |shards: &Shards, expected: &[&str]| {
+        let refusals = check_shards(dir.path(), None, shards).expect("it is readable");
+        assert_eq!(refusals.len(), expected.len(), "{refusals:#?}");
+        for (refusal, text) in refusals.iter().zip(expected) {
+            assert!(refusal.contains(text), "{refusal}");
+        }
+    };
+    assert_listed(&four(), &["`counter` can begin again", "`invoice` can begin again", "`email`"]);
+
+    let by_whole_keys = declared(Sharded::ByKey, Sharded::ByKey);
+    let misplaced =
+        ["`counter` in this journal", "`invoice` in this journal", "`email` in this journal"];
+    assert_listed(&by_whole_keys, &misplaced);
+
+    let fitting = declared(Sharded::ByFirstPart, Sharded::PerShard);
+    assert_listed(&fitting, &[]);
+
+    assert_refused(start_in(dir.path(), &by_whole_keys).await, "`Sharded::ByFirstPart`");
+    let node = start_in(dir.path(), &fitting).await.expect("no stream moves");
+    assert_eq!(act(&node, "0", Deed::Count("name-7".into())).await, Ok("2".into()));
+    let taken = act(&node, "0", Deed::Claim("name-7".into(), 2)).await;
+    assert!(matches!(taken, Err(Failure::Domain(_))), "{taken:?}");
+    node.shutdown().await;
 }

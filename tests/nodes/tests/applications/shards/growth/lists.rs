@@ -91,7 +91,7 @@ fn a_program_whose_keys_begin_with_the_tenant_keeps_its_lists() {
             old.send(Open(number % 5)).await.expect("opened");
         }
         let shards = by_tenant(4).aggregate::<Ticket>(Sharded::ByFirstPart);
-        let shards = shards.list(Ticket::TENANT).strict();
+        let shards = shards.list(Ticket::TENANT);
         let exported = Exported::by(old.export_for_shards(&shards)).await;
         assert_eq!(summary(&exported.left_behind, true), expected([]));
 

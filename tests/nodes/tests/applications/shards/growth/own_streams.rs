@@ -9,11 +9,7 @@ fn exported_booking(account: u64) -> String {
 
 /// The first of two shards. It has the accounts 0 to 99.
 fn first_shard() -> Builder {
-    with_portable_events(alone(&strict(placed(2)), 0))
-}
-
-fn strict(shards: Shards) -> Shards {
-    shards.streams::<Guest>().strict()
+    with_portable_events(alone(&with_guests(placed(2)), 0))
 }
 
 async fn import_lines(node: &Node, name: &str, lines: &str) -> Result<u64, Fault> {
@@ -69,8 +65,7 @@ fn other_imports_still_append_to_streams_with_events() {
     run(1, async |host| {
         let cases = [
             (with_portable_events(without_shards()), exported_booking(0)),
-            (with_portable_events(alone(&hashed(1), 0)), exported_booking(0)),
-            (with_portable_events(alone(&placed(2), 0)), exported_booking(0)),
+            (with_portable_events(alone(&with_guests(hashed(1)), 0)), exported_booking(0)),
             (first_shard(), booking(0).repeat(1001) + &exported_booking(0)),
         ];
         for (builder, lines) in cases {
@@ -88,7 +83,7 @@ fn an_import_gives_no_unique_value_back_to_its_old_owner() {
         let declared = |builder: Builder| builder.index(EMAILS).portable_events::<UniqueValue>();
         let old = start_on(declared(Catga::builder()), &host).await;
         old.append([EMAILS.claimed("ann@example.com", &1_u64)]).await.expect("claimed");
-        let shards = hashed(4).index(EMAILS, Sharded::At("0")).strict();
+        let shards = hashed(4).index(EMAILS, Sharded::At("0"));
         let exported = Exported::by(old.export_for_shards(&shards)).await;
 
         let node = start_on(declared(alone(&shards, 0)), &host).await;
@@ -107,7 +102,7 @@ fn a_singleton_books_before_the_import_unless_the_jobs_are_held() {
         assert!(test.status().expect("it runs").success());
     }
     run(1, async |host| {
-        let shards = strict(placed(2)).singleton("feed", Sharded::PerShard);
+        let shards = with_guests(placed(2)).singleton("feed", Sharded::PerShard);
         let builder =
             with_portable_events(alone(&shards, 0)).singleton("feed", |node, _lease| async move {
                 node.send(Book(0, 1)).await.expect("booked");
