@@ -53,7 +53,7 @@ pub enum Condition {
         /// The attempt.
         attempt: AttemptId,
     },
-    /// No event after this offset has one of the names. It needs engine version 8.
+    /// No event after this offset has one of the names.
     EventsQuiet {
         /// The view that the handler has read, for operators. The engine does not use it.
         view: Arc<str>,

@@ -148,11 +148,6 @@ pub trait ReadTable: fmt::Debug + Send + Sync + 'static {
     fn lacking(&self) -> Option<&'static str> {
         None
     }
-
-    /// True if the rows lack effects whose tags are unknown.
-    fn has_dead_letters(&self) -> bool {
-        false
-    }
 }
 
 impl<T: TableProjection> Table<T> {
@@ -183,7 +178,8 @@ impl<T: TableProjection> Table<T> {
     }
 
     /// The same table, which can also be read while its rows lack events: those of dead letters, or those that were
-    /// forgotten before it was rebuilt. Use it for queries where a partial result is better than none.
+    /// forgotten before it was rebuilt. Use it for queries where a partial result is better than none. A handler with
+    /// a `Tx` also needs [`unguarded`](Self::unguarded), since no condition covers the missing events.
     #[must_use]
     pub fn even_if_incomplete(&self) -> Self {
         Self { is_read_incomplete: true, ..self.clone() }
@@ -371,17 +367,12 @@ impl<T: TableProjection> Table<T> {
         }
         // A retry may store the missing rows while the query runs, and the query may wait for a new dead letter.
         self.check_complete()?;
-        let had_dead_letters = self.reader.has_dead_letters();
         let reading = match self.guard {
             Some(view) if TxReads::are_collected() => self.reader.guarded_query(query, view),
             _ => self.reader.query(query),
         };
         let rows = reading.await?;
         self.check_complete()?;
-        // A decision on rows that lack an effect may record a duplicate.
-        if had_dead_letters || self.reader.has_dead_letters() {
-            ViewSet::STOPPED.note_read();
-        }
         Ok(rows)
     }
 

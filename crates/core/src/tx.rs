@@ -86,7 +86,7 @@ struct TxState {
     message_id: MessageId,
     incarnation: u64,
     now: Timestamp,
-    /// The offset of the slowest view of the handler's service, when the handler started.
+    /// The offset of the slowest view that the handler's service can reach, when the handler started.
     views: Offset,
     context: Context,
     /// The context with the tenant of [`Tx::for_tenant`].
@@ -234,12 +234,13 @@ impl Tx {
 
     /// Narrows the condition on the lists and read models that the handler reads to the events with `tag`.
     ///
-    /// Without this call, the handler runs again if one of them has missed any event that it folds. Commands that record
-    /// such events then run one after the other. With it, only commands for the same tag do. So tag each event that can
-    /// change the decision.
+    /// Without this call, the handler runs again if one of them has missed any event that it folds. Commands that
+    /// record such events then run one after the other. With it, only commands for the same tag do. So tag each event
+    /// that can change the decision.
     ///
     /// A tag narrows only the views that fold an event which declares it, and there not the events with other tags. It
-    /// also covers what a spawned task reads in the views of the handler's service, which is otherwise not guarded.
+    /// also covers the reads of a spawned task, which are otherwise not guarded, if that task uses the read models,
+    /// clients or node handle of the handler's service.
     ///
     /// The transaction fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {

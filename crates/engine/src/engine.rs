@@ -31,7 +31,7 @@ pub const ENGINE_VERSION: u32 = 8;
 ///
 /// A starting node raises an older journal to this version, and every new entry has at least this version. So no code
 /// needs to ask whether a feature up to this version is active.
-pub const OLDEST_WRITTEN_ENGINE_VERSION: u32 = 7;
+pub const OLDEST_WRITTEN_ENGINE_VERSION: u32 = 8;
 
 /// The highest engine version that this build can apply, which is [`ENGINE_VERSION`] in a release.
 ///
@@ -252,9 +252,31 @@ impl<S: State> Engine<S> {
 
     /// Replaces the heads by the result of `keep`, for a journal that stores them itself.
     pub fn with_state<T: State>(self, keep: impl FnOnce(S) -> T) -> Engine<T> {
-        let Self { state, limits, version, offset, time_ms, wall, sessions, keys, last_events, rolling } = self;
+        let Self {
+            state,
+            limits,
+            version,
+            offset,
+            time_ms,
+            wall,
+            sessions,
+            keys,
+            last_events,
+            rolling,
+        } = self;
         let state = keep(state);
-        Engine { state, limits, version, offset, time_ms, wall, sessions, keys, last_events, rolling }
+        Engine {
+            state,
+            limits,
+            version,
+            offset,
+            time_ms,
+            wall,
+            sessions,
+            keys,
+            last_events,
+            rolling,
+        }
     }
 
     /// The retention limits for ids and keys.

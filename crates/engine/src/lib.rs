@@ -34,8 +34,8 @@ mod codec;
 pub use checkpoint::RestoreError;
 pub use effect::{Directive, Effect, IdempotencyKey, Metadata, RecordWrite, RecordedAnswer};
 pub use engine::{
-    ApplyError, ENGINE_VERSION, EVENT_CONDITIONS, Engine, FIRST_ENGINE_VERSION, HIGHEST_ENGINE_VERSION,
-    KEYS_IN_STATE, OLDEST_WRITTEN_ENGINE_VERSION,
+    ApplyError, ENGINE_VERSION, EVENT_CONDITIONS, Engine, FIRST_ENGINE_VERSION,
+    HIGHEST_ENGINE_VERSION, KEYS_IN_STATE, OLDEST_WRITTEN_ENGINE_VERSION,
 };
 pub use entry::{DecodeEntryError, Entry, MAX_ENTRY_BYTES, MAX_ENTRY_EFFECTS};
 pub use limits::Limits;

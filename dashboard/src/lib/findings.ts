@@ -97,11 +97,8 @@ export const FINDINGS = [
   { code: "sagas-large", class: "needs-programmer", severity: "warning", title: "Sagas approach the limits of a run" },
   { code: "schedule-skipped", class: "needs-programmer", severity: "warning", title: "A schedule has skipped an occurrence" },
   { code: "send-forbidden", class: "needs-programmer", severity: "warning", title: "A job was forbidden" },
-  { code: "state-unguarded", class: "needs-programmer", severity: "warning", title: "A handler has read a state without an append condition" },
   { code: "step-in-doubt", class: "needs-programmer", severity: "warning", title: "A renamed step may have run twice" },
   { code: "table-writes-outside", class: "needs-programmer", severity: "warning", title: "A fold writes a table of another program" },
-  { code: "tag-unguarded", class: "needs-programmer", severity: "warning", title: "A tag is recorded without its append condition" },
-  { code: "tag-unmatched", class: "needs-programmer", severity: "warning", title: "The tag of an append condition may be misspelt" },
   { code: "variants-alike", class: "needs-programmer", severity: "warning", title: "An enum reads a variant as another one" },
   { code: "view-unproven", class: "needs-programmer", severity: "warning", title: "A read model may be wrong on {node}" },
 ] as const;

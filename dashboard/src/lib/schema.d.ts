@@ -353,7 +353,7 @@ export interface components {
             streams: components["schemas"]["CatgaStreamHead"][];
         };
         CatgaHotStream: components["schemas"]["CatgaStreamHeat"] & {
-            /** @description The stream or the tag. A viewer does not get it. */
+            /** @description The stream, the tag or the read model. A viewer does not get it. */
             name?: string;
         };
         /** @description The streams and tags with the most conflicts and waiting in the last minute, hottest first. */
@@ -1217,7 +1217,7 @@ export interface components {
         };
         /** @description All that a viewer gets of a stream. */
         CatgaStreamHeat: {
-            /** @description The category of the stream; null for a tag. */
+            /** @description The category of the stream; null for a tag or a read model. */
             category?: string | null;
             /**
              * Format: int64
@@ -1229,6 +1229,8 @@ export interface components {
              * @description The attempts that lost against another command.
              */
             conflicts: number;
+            /** @description The read model or the indexes by which the commands decide; null for a stream or a tag. */
+            view?: string | null;
             /**
              * Format: double
              * @description The sum of their waits.

@@ -106,7 +106,9 @@ impl Bank {
 
         // One more row than a page is read. If that row exists, it is the first account of the next page.
         let sql = "select account from accounts where account >= $1 order by account limit $2";
-        let accounts: Vec<u32> = self.statements.rows(sql, (from, ACCOUNTS_PER_PAGE + 1)).await?;
+        // An account that is opened meanwhile gets no interest for this month, so no booking has to wait.
+        let statements = self.statements.unguarded();
+        let accounts: Vec<u32> = statements.rows(sql, (from, ACCOUNTS_PER_PAGE + 1)).await?;
 
         let mut accounts = accounts.into_iter();
         for account in accounts.by_ref().take(ACCOUNTS_PER_PAGE as usize) {

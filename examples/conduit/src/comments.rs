@@ -100,7 +100,8 @@ impl Conduit {
     async fn delete_comment(&self, cmd: DeleteComment, tx: &mut Tx) -> Answer<(), Rejection> {
         let mut article = load(&cmd.slug, tx).await?;
         let sql = "select author from comments where article = $1 and id = $2";
-        let author = self.tables.row(sql, (article.id, cmd.id)).await?;
+        // The author of a comment never changes, so this read needs no condition.
+        let author = self.tables.unguarded().row(sql, (article.id, cmd.id)).await?;
         require_author(author.ok_or(Rejection::NotFound)?, cmd.viewer)?;
         article.emit(CommentDeleted { article: article.id, id: cmd.id });
         Ok(())

@@ -144,6 +144,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         Failpoint::GuardIgnoresViews => {
             "a guard does not cover the older view that its handler has read"
         }
+        Failpoint::ReadsUnguarded => "a list or a read model adds no condition to a transaction",
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
         Failpoint::IndexKeepsFormerEntries => "an index keeps the entries of former values",
         Failpoint::OwnerUnchecked => "a tenant may use the stream of another",

@@ -48,7 +48,7 @@ fn the_doctor_reports_an_engine_version_and_a_file_of_keys_that_prevent_the_star
     let dir = tempfile::tempdir().expect("a directory");
     fs::write(dir.path().join("keys.toml"), b"# Schl\xfcssel").expect("written");
     for (name, value, why) in [
-        ("ENGINE_VERSION_MAX", "6", "set ENGINE_VERSION_MAX=7"),
+        ("ENGINE_VERSION_MAX", "7", "set ENGINE_VERSION_MAX=8"),
         ("CATGA__HTTP__API_KEYS__FILE", "keys.toml", "save it as UTF-8"),
     ] {
         let mut doctor = Command::new(env!("CARGO_BIN_EXE_catga"));

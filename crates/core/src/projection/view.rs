@@ -120,16 +120,17 @@ impl<P: Projection> View<P> {
     /// A fault if the projection is quarantined or [incomplete](Self::even_if_incomplete), or a fold has not returned
     /// for a second.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
-        let state = self.0.state.try_read().or_else(|| self.0.wait_for_state());
-        let Some(state) = state.filter(|_| self.0.is_whole()) else {
-            return Err(self.0.unreadable());
+        let cell = &*self.cell;
+        let state = cell.state.try_read().or_else(|| cell.wait_for_state());
+        let Some(state) = state.filter(|_| cell.is_whole()) else {
+            return Err(cell.unreadable());
         };
-        if self.0.lacks.get().is_some() && self.2 == OnIncomplete::Fail {
+        if cell.lacks.get().is_some() && !self.is_read_incomplete {
             return Err(Fault::incomplete(format_args!("projection `{}` lacks events", P::NAME)));
         }
-        self.1.note_read();
-        if let Some(guard) = self.2 {
-            guard.note_read(self.0.offset());
+        self.noted_as.note_read();
+        if let Some(guard) = self.guard {
+            guard.note_read(cell.offset());
         }
         let _reading = Reading(IS_READING.replace(true));
         Ok(read(&state))
@@ -138,13 +139,16 @@ impl<P: Projection> View<P> {
 
 impl<P> Clone for View<P> {
     fn clone(&self) -> Self {
-        Self(self.0.clone(), self.1, self.2)
+        Self { cell: self.cell.clone(), ..*self }
     }
 }
 
 impl<P: Projection> fmt::Debug for View<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("View").field("projection", &P::NAME).field("at", &self.0.offset()).finish()
+        f.debug_struct("View")
+            .field("projection", &P::NAME)
+            .field("at", &self.cell.offset())
+            .finish()
     }
 }
 

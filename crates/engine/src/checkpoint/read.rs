@@ -12,8 +12,8 @@ use crate::rolling::RollingHash;
 use crate::session::{IdRecord, KeptId, Session};
 use crate::sessions::{NodeStart, STARTS_REMEMBERED};
 use crate::{
-    EVENT_CONDITIONS, Engine, HIGHEST_ENGINE_VERSION, IdempotencyKey, KeyHead, Limits, MemoryState, RecordHead,
-    State, StreamHead,
+    EVENT_CONDITIONS, Engine, HIGHEST_ENGINE_VERSION, IdempotencyKey, KeyHead, Limits, MemoryState,
+    RecordHead, State, StreamHead,
 };
 
 type Result<T> = std::result::Result<T, RestoreError>;

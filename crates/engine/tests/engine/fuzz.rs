@@ -1,7 +1,9 @@
 //! Arbitrary bytes cause no panic and no allocation beyond their size.
 
 use bytes::Bytes;
-use catga_engine::{Applied, Directive, EVENT_CONDITIONS, Effect, Engine, Entry, Limits, MemoryState};
+use catga_engine::{
+    Applied, Directive, EVENT_CONDITIONS, Effect, Engine, Entry, Limits, MemoryState,
+};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -200,16 +200,19 @@ impl Evidence {
         let (commands, category) = (hottest.heat.commands, hottest.heat.category.as_deref());
         let ms = mean_above(WAIT_MS_MAX, hottest.heat.waited_ms, commands as f64)?;
         let percent = (hottest.heat.waited_ms / totals.waited_ms * 100.0).round();
-        let name = (!is_for_viewer).then_some(&hottest.name);
-        let (subject, remedy) = match category {
-            Some(_) => ("stream", "Split that aggregate, or use `append`."),
-            None => ("tag", "Use a tag that fewer commands share."),
+        let view = hottest.heat.view.as_ref();
+        let name = (!is_for_viewer).then_some(&hottest.name).or(view);
+        let (subject, remedy) = match (category, view) {
+            (Some(_), _) => ("stream", "Split that aggregate, or use `append`."),
+            (None, Some(_)) => ("read model", "Narrow the condition with `tx.require`."),
+            (None, None) => ("tag", "Use a tag that fewer commands share."),
         };
         let named = name.map_or(format!("one {subject}"), |it| format!("the {subject} `{it}`"));
         Some(Advice {
             code: "hot-stream",
             parameters: json!({
-                "name": name, "category": category, "commands": commands, "ms": ms, "percent": percent,
+                "name": name, "category": category, "view": view,
+                "commands": commands, "ms": ms, "percent": percent,
             }),
             message: format!(
                 "{commands} commands waited {ms} ms on average for {named}, which has {percent} % of all waiting. \

@@ -1,4 +1,4 @@
-//! The streams and tags on which the commands of all nodes conflict and wait.
+//! The streams, tags and read models on which the commands of all nodes conflict and wait.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(super) struct Totals {
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaHotStream))]
 pub(super) struct HotStream {
-    /// The stream or the tag. A viewer does not get it.
+    /// The stream, the tag or the read model. A viewer does not get it.
     #[cfg_attr(feature = "schemas", schema(required = false))]
     pub(super) name: String,
     #[serde(flatten)]
@@ -49,8 +49,10 @@ pub(super) struct HotStream {
 #[cfg_attr(feature = "schemas", derive(utoipa::ToSchema), schema(as = CatgaStreamHeat))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Heat {
-    /// The category of the stream; null for a tag.
+    /// The category of the stream; null for a tag or a read model.
     pub(super) category: Option<String>,
+    /// The read model or the indexes by which the commands decide; null for a stream or a tag.
+    pub(super) view: Option<String>,
     /// The commands that waited for their turn.
     pub(super) commands: u64,
     /// The sum of their waits.
@@ -82,6 +84,7 @@ pub(super) fn answer(monitor: &Monitor) {
             name: name.as_str().to_owned(),
             heat: Heat {
                 category: (*subject == Contended::Stream).then(|| name.category().to_owned()),
+                view: (*subject == Contended::View).then(|| name.as_str().to_owned()),
                 commands: counts.commands(),
                 waited_ms: millis(counts.waited),
                 conflicts: counts.conflicts,
@@ -103,7 +106,7 @@ impl HotStreams {
                 totals.seconds = totals.seconds.max(node.seconds);
                 totals.waited_ms += node.waited_ms;
                 for HotStream { name, heat } in node.items {
-                    let key = (name, heat.category.is_some());
+                    let key = (name, heat.category.is_some(), heat.view.is_some());
                     let Some(sum) = merged.get_mut(&key) else {
                         merged.insert(key, heat);
                         continue;
@@ -113,7 +116,7 @@ impl HotStreams {
                     sum.waited_ms += heat.waited_ms;
                 }
             }
-            let items = merged.into_iter().map(|((name, _), heat)| HotStream { name, heat });
+            let items = merged.into_iter().map(|((name, ..), heat)| HotStream { name, heat });
             let mut items: Vec<_> = items.collect();
             // As on each node, a conflict weighs as much as a millisecond.
             let weight = |it: &HotStream| it.heat.waited_ms + it.heat.conflicts as f64;

@@ -63,7 +63,7 @@ pub(crate) async fn from_tx<A: Author>(
 
     // Index methods: a state for which one panics would make the lists of all callers fail.
     if run.has_succeeded && tx.changes_indexes() {
-        Box::pin(rules::check_indexes_in_time(run, tx)).await.map_err(A::not_admitted)?;
+        Box::pin(rules::check_indexes_in_time(run, tx)).await?;
     }
 
     author.admit_tx(tx).await?;
@@ -78,7 +78,7 @@ pub(crate) async fn from_tx<A: Author>(
     // Guards: each state, list and read model that the handler has read adds a condition.
     let mut own_conditions = usize::MAX;
     if !run.reads.is_empty() {
-        own_conditions = Box::pin(rules::add_guards(run, tx, author)).await;
+        own_conditions = rules::add_guards(run, tx, author);
     }
 
     author.prepare_sends(tx).await?;

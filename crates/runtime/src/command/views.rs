@@ -8,20 +8,20 @@
 //! changed what the handler read, the effect does not count and the handler runs again.
 //!
 //! - [`all_views`] describes the views of the node.
+//! - [`reach`] finds the views that a service can read through other services.
 //! - [`declared_events`] knows their events and tags, and so what `tx.require(tag)` narrows.
 //! - [`guard`] turns the reads of a handler into conditions.
-//! - [`activation`] activates the engine version that the condition on a whole view needs.
 //! - [`turn`] queues the handlers whose guards have failed.
 //! - [`holds`] delays the effects that would make such a handler fail again.
 
-mod activation;
 mod all_views;
 mod declared_events;
 mod guard;
 mod holds;
+mod reach;
 mod turn;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catga_core::Offset;
 use catga_journal::Watermark;
@@ -30,9 +30,10 @@ use catga_journal::failpoints::Failpoint;
 pub(crate) use self::all_views::{AllViews, Gaps, KnownView};
 pub(crate) use self::declared_events::DeclaredEvents;
 pub(crate) use self::guard::{
-    Guards, check_required, guard_reads, incomplete_view, note_condition, note_stream,
+    Guards, check_required, incomplete_view, note_condition, note_stream,
 };
 pub(crate) use self::holds::{Hold, HoldNumber, Holds};
+pub(crate) use self::reach::ViewReach;
 pub(crate) use self::turn::{Contest, Turn};
 use crate::base::race::yield_now;
 
@@ -41,19 +42,28 @@ use crate::base::race::yield_now;
 pub(crate) struct Views {
     /// How far each of the views has folded.
     own: Arc<[Arc<Watermark>]>,
+    /// For a service, also the views of the services that it can ask. Set once all services are built.
+    reachable: Arc<OnceLock<Vec<Arc<Watermark>>>>,
 }
 
 impl Views {
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
-        Self { own: watermarks.into() }
+        Self { own: watermarks.into(), reachable: Arc::default() }
     }
 
-    /// The offset of the view that is furthest behind `applied`. The conditions of `tx.require` begin there at the
-    /// latest, so that they also cover the reads of a spawned task.
+    fn reachable(&self) -> &[Arc<Watermark>] {
+        match self.reachable.get() {
+            Some(reachable) => reachable,
+            None => &self.own,
+        }
+    }
+
+    /// The offset of the reachable view that is furthest behind `applied`. The conditions of `tx.require` begin there
+    /// at the latest, so that they also cover the reads of a spawned task.
     ///
     /// A quarantined view is left out: it rejects reads, and its offset would make each such effect conflict forever.
     pub(crate) fn slowest(&self, applied: Offset) -> Offset {
-        let lagging = self.own.iter().filter_map(|folded| {
+        let lagging = self.reachable().iter().filter_map(|folded| {
             let offset = folded.get();
             (offset < applied && !folded.is_closed()).then_some(offset)
         });
@@ -66,6 +76,13 @@ impl Views {
     /// Waits until each view has folded up to `offset` or is quarantined (stopped for good after a failure).
     pub(crate) async fn reach(&self, offset: Offset) {
         for folded in &*self.own {
+            folded.reach(offset).await;
+        }
+    }
+
+    /// As [`reach`](Self::reach), for all views that [`slowest`](Self::slowest) looks at.
+    pub(crate) async fn reach_for_tags(&self, offset: Offset) {
+        for folded in self.reachable() {
             folded.reach(offset).await;
         }
     }

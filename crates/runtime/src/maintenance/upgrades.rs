@@ -11,7 +11,7 @@
 //! | that of a single node | after a day, which leaves time for a rollback | [`single_node_upgrade`] |
 //!
 //! The oldest version that this build writes needs neither task: a node raises the journal to it before it uses its
-//! session, in `command::ids`. A handler whose guard needs a version does not wait for them, in `command::views`.
+//! session, in `command::ids`.
 //!
 //! The task of [`engine_upgrade`] also closes the *session* of a node that is no longer a member: the state that the
 //! engine keeps to recognize that node's repeated effects. The versions are listed at [`catga_engine::ENGINE_VERSION`].

@@ -306,7 +306,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let handler_layers = self.handler_layers.clone();
         self.options.first_wrapped.get_or_insert(type_name::<T>());
         self.steps.push(Box::new(move |assembly| {
-            let views = assembly.wiring.views.take_views();
+            let views = assembly.wiring.reach.take_views();
             // Subscriber methods with the same name share a subscription only within one service. This subscriber has
             // no service, so pass an index that excludes all earlier subscriptions.
             let first_of_service = assembly.subscriptions.all().len();

@@ -126,8 +126,8 @@ impl<A: Aggregate> States<A> {
 
     /// Reads the aggregate of the stream `key`; none if the stream does not exist or has ended.
     ///
-    /// In a handler with a `Tx`, this adds the condition of [`Tx::load`](catga_core::Tx::load). Prefer that method for a
-    /// stream that the handler changes, since its commands then share the syncs of the disk.
+    /// In a handler with a `Tx`, this adds the condition of [`Tx::load`](catga_core::Tx::load). Prefer that method for
+    /// a stream that the handler changes, since its commands then share the syncs of the disk.
     ///
     /// # Errors
     /// When the stream cannot be read or folded, or belongs to [another tenant](crate::Builder::separate_tenants) or

@@ -37,7 +37,10 @@
               {const share = $derived(waitedMs ? item.waitedMs / waitedMs : 0)}
               <tr>
                 <td class="wrap">
-                  {#if item.category == null}
+                  {#if item.view != null}
+                    <Badge>{t('performance.view')}</Badge>
+                    <Text mono value={item.view} max={120} />
+                  {:else if item.category == null}
                     <Badge>{t('performance.tag')}</Badge>
                     {#if item.name !== undefined}<Text mono value={item.name} max={120} />{/if}
                   {:else if item.name === undefined}

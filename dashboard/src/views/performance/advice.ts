@@ -26,6 +26,7 @@ export function describeAdvice(advice: Advice): {
 }
 
 function variantOf(code: string, { name, category, view, kind }: Params): string {
+  if (code === 'hot-stream' && view != null) return 'view';
   if (code === 'hot-stream')
     return (category == null ? 'tag' : 'stream') + (name == null ? 'Unnamed' : '');
   if (code === 'slow-view') return view == null ? 'unnamed' : '';

@@ -184,7 +184,8 @@ impl Stock {
 
     async fn look(&self, cmd: Look, _tx: &mut Tx) -> Answer<u64> {
         self.runs.note("look", &self.node);
-        let total = self.total.read(|total| total.0)?;
+        // A guard would hide it if the handler began from a stale view.
+        let total = self.total.unguarded().read(|total| total.0)?;
         sleep(ms(cmd.work_ms)).await;
         Ok(total)
     }

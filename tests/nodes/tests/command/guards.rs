@@ -1,4 +1,4 @@
-//! `Tx::require` covers the views and tables of other services that a handler reads.
+//! Guards cover the views and tables of other services that a handler reads.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
@@ -77,6 +77,7 @@ impl Register {
 /// How a handler learns whether a label is claimed.
 enum Lookup {
     Query(Client<Register>),
+    QueryWithoutTag(Client<Register>),
     QueryInTask(Client<Register>),
     /// A table that the service has not got from its wiring.
     Borrowed(Table<Labels>),
@@ -102,7 +103,9 @@ impl Desk {
     async fn decide(&self, label: String, tx: &mut Tx) -> Result<(), Fault> {
         let query = IsClaimed(label.clone());
         let is_claimed = match &self.0 {
-            Lookup::Query(client) => client.ask(query).await.map_err(Failure::into_fault)?,
+            Lookup::Query(client) | Lookup::QueryWithoutTag(client) => {
+                client.ask(query).await.map_err(Failure::into_fault)?
+            }
             Lookup::QueryInTask(client) => {
                 let client = client.clone();
                 let asked = tokio::spawn(async move { client.ask(query).await });
@@ -114,7 +117,9 @@ impl Desk {
         if !matches!(self.0, Lookup::Nothing) {
             release(&label);
         }
-        tx.require(Tag::new("label", &label));
+        if !matches!(self.0, Lookup::QueryWithoutTag(_)) {
+            tx.require(Tag::new("label", &label));
+        }
         match is_claimed {
             true => tx.append(Refused { label }),
             false => tx.append(Claimed { owner: 2, label }),
@@ -184,6 +189,12 @@ async fn require_covers_a_query_of_another_service() {
 }
 
 #[tokio::test]
+async fn a_query_of_another_service_is_guarded_without_a_tag() {
+    let node = start(|n, _| Lookup::QueryWithoutTag(n.client())).await;
+    assert_second_claims_are_refused(node, "untagged").await;
+}
+
+#[tokio::test]
 async fn require_covers_a_query_in_a_spawned_task() {
     let node = start(|n, _| Lookup::QueryInTask(n.client())).await;
     assert_second_claims_are_refused(node, "task").await;
@@ -219,18 +230,21 @@ struct StaleDesk(Table<Broken>);
 #[service]
 impl StaleDesk {
     async fn claim(&self, cmd: Claim, tx: &mut Tx) -> Answer<()> {
-        let _: Vec<String> = self.0.even_if_stopped().rows("select sku from sales", ()).await?;
-        tx.require(Tag::new("label", &cmd.0));
+        let table = self.0.even_if_stopped();
+        let table = if cmd.0 == "unguarded" { table.unguarded() } else { table };
+        let _: Vec<String> = table.rows("select sku from sales", ()).await?;
         tx.append(Claimed { owner: 2, label: cmd.0 });
         Ok(())
     }
 }
 
 #[tokio::test]
-async fn require_fails_after_a_read_of_a_stopped_table() {
+async fn a_stopped_table_can_only_be_read_unguarded() {
     let node = Catga::builder().service(|n| StaleDesk(n.table())).start().await.expect("it starts");
     node.send(Claim("a".into())).await.expect("the table runs until this event");
     let refused = fault(node.send(Claim("a".into())).await);
     assert_eq!(refused.code(), FaultCode::ProjectionQuarantined, "{refused}");
+    assert!(refused.message().contains("`.unguarded()`"), "{refused}");
+    assert_eq!(node.send(Claim("unguarded".into())).await, Ok(()));
     node.shutdown().await;
 }

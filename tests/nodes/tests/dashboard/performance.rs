@@ -1,6 +1,7 @@
 //! Slow commands, hot streams, profiles and the catalog.
 
 mod advice;
+mod hot_views;
 mod workshop;
 
 use std::time::Duration;

@@ -38,7 +38,7 @@ impl User {
     fn carried(&mut self, _event: &Carried) {}
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Names(BTreeSet<String>);
 
 #[projection(name = "names")]
@@ -65,7 +65,7 @@ impl Users {
 }
 
 #[test]
-fn an_incomplete_view_lets_only_unused_tags_pass() {
+fn no_decision_by_an_incomplete_view_commits() {
     catga_testkit::run(1, async |host| {
         let start = async |dir| {
             let builder = Catga::builder().host(host.clone()).data_dir(dir);
@@ -85,9 +85,10 @@ fn an_incomplete_view_lets_only_unused_tags_pass() {
         }
 
         let node = start("/new").await;
-        let twice = fault(node.send(Register(2, "ann".into())).await);
-        assert_eq!(twice.code(), FaultCode::ProjectionQuarantined, "{twice}");
-        assert_eq!(node.send(Register(3, "bob".into())).await, Ok(true));
-        assert_eq!(node.send(Register(4, "bob".into())).await, Ok(false));
+        for name in ["ann", "bob"] {
+            let refused = fault(node.send(Register(2, name.into())).await);
+            assert_eq!(refused.code(), FaultCode::ProjectionQuarantined, "{refused}");
+            assert!(refused.message().contains("`.unguarded()`"), "{refused}");
+        }
     });
 }

@@ -13,7 +13,7 @@ use super::Invariant;
 use crate::workload::accounts::{Change, ChangeAccount, Changed, Refused};
 use crate::workload::coverage::Case;
 use crate::workload::history::{Happened, History};
-use crate::workload::names::CLAIMED_NAME;
+use crate::workload::names::{CLAIMED_NAME, Lookup};
 use crate::workload::requests::{Request, Response};
 use crate::{Coverage, Violation};
 
@@ -75,7 +75,7 @@ pub(crate) fn check_model(
 
 /// Checks that the account of each refused change had a state that calls for the refusal, within the span of its request.
 ///
-/// A refusal of a name is not checked: it has no condition, and comes from a local read, which may be stale.
+/// A refusal of a name is not checked.
 pub(crate) fn check_refusals(
     history: &History,
     answered: &[(Request, Response)],
@@ -189,7 +189,11 @@ fn case_of(request: &Request, what: &Happened) -> Case {
         (_, Happened::Changed(Changed { change: Change::Close, .. })) => Case::EndedStream,
         (_, Happened::Changed(Changed { change: Change::Carry, .. })) => Case::BegunAgain,
         (_, Happened::Toggled(it)) if it.name == CLAIMED_NAME => Case::ClaimedName,
-        (_, Happened::Toggled(_)) => Case::GuardedName,
+        (_, Happened::Toggled(it)) => match Lookup::of(it.token) {
+            Lookup::TaggedView => Case::GuardedName,
+            Lookup::WholeView => Case::ViewedName,
+            Lookup::List => Case::ListedName,
+        },
         _ => Case::ChangedAccount,
     }
 }

@@ -25,7 +25,9 @@ cases! {
     ChangedAccount: "changes of accounts", Some(Accounts);
     Overdraft: "rejected overdrafts", Some(Accounts);
     RepeatedKey: "repeated keys", Some(Accounts);
-    GuardedName: "names taken or freed", Some(Guards);
+    GuardedName: "names decided under a tag", Some(Guards);
+    ViewedName: "names decided by a whole view", Some(Guards);
+    ListedName: "names decided by a list", Some(Guards);
     ClaimedName: "names claimed or released", Some(Guards);
     Mail: "mails", Some(Subscribers);
     RepeatedMail: "repeated mails", Some(Subscribers);

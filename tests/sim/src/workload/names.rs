@@ -1,10 +1,10 @@
-//! Names that have one holder at a time. Each event has a stream of its own, so only the guard on its tag protects them,
-//! or for one name its claim.
+//! Names that have one holder at a time. Each event has a stream of its own, so only the guards of the handler's reads
+//! protect them, or for one name its claim.
 
 use std::collections::BTreeSet;
 
 use catga::prelude::*;
-use catga::{BlindIndex, Password, Private, Unique};
+use catga::{BlindIndex, Password, Private, States, Unique};
 
 use super::accounts::Refused;
 use super::world::SECRET;
@@ -42,15 +42,44 @@ pub(crate) struct Toggled {
     pub(crate) takes: bool,
 }
 
-#[derive(Clone, Default)]
-pub(crate) struct Claim;
+/// What the handler reads to learn whether a name is taken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// The projection or the table, with the tag of the name required.
+    TaggedView,
+    WholeView,
+    List,
+}
+
+impl Lookup {
+    /// The requests of one burst have consecutive tokens, so they compete in different ways.
+    pub(crate) fn of(token: u64) -> Self {
+        match token % 3 {
+            0 => Self::TaggedView,
+            1 => Self::WholeView,
+            _ => Self::List,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Claim {
+    name: u32,
+}
 
 #[aggregate(name = "claim")]
 impl Claim {
-    fn toggled(&mut self, _event: &Toggled) {}
+    fn toggled(&mut self, event: &Toggled) {
+        self.name = event.name;
+    }
+
+    #[index]
+    fn toggled_name(&self) -> u32 {
+        self.name
+    }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct TakenNames(BTreeSet<u32>);
 
 #[projection(name = "taken-names", version = 1)]
@@ -107,6 +136,7 @@ impl Register {
 
 pub(super) struct Names {
     pub(super) register: Client<Lookups>,
+    pub(super) claims: States<Claim>,
     /// True if the node has root keys. A name is then claimed by its hash.
     pub(super) is_hashed: bool,
 }
@@ -117,12 +147,19 @@ impl Names {
         let Toggle { token, name, takes, password, .. } = cmd;
         assert_eq!(password.expose(), SECRET, "each attempt on each node gets the password");
         if name != CLAIMED_NAME {
-            let is_taken =
-                self.register.ask(IsTaken { name }).await.map_err(Failure::into_fault)?;
+            let lookup = Lookup::of(token);
+            let is_taken = if lookup == Lookup::List {
+                // The toggles of a name take and free it in turn.
+                self.claims.by(Claim::TOGGLED_NAME).is(name).count().await? % 2 == 1
+            } else {
+                self.register.ask(IsTaken { name }).await.map_err(Failure::into_fault)?
+            };
             if is_taken == takes {
                 return Err(Refused::Unchanged.into());
             }
-            tx.require(Tag::new("name", &name));
+            if lookup == Lookup::TaggedView {
+                tx.require(Tag::new("name", &name));
+            }
         } else {
             let value =
                 if self.is_hashed { HASHES.hash(tx, &name).await? } else { name.to_string() };

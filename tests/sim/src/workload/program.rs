@@ -57,7 +57,11 @@ pub(crate) fn add_to(
         });
         let is_hashed = world.has(Feature::Erasure);
         builder = builder.index(NAMES).index(HASHES);
-        builder = builder.service(move |wiring| Names { register: wiring.client(), is_hashed });
+        builder = builder.service(move |wiring| Names {
+            register: wiring.client(),
+            claims: wiring.states(),
+            is_hashed,
+        });
     }
     if world.has(Feature::Indexes) {
         builder = builder.service(|wiring| Lists { accounts: wiring.states() });

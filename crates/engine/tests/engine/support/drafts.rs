@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use catga_core::{AttemptId, Condition, NewEvent, Offset, SessionId, TraceContext};
 use catga_engine::{
-    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, Limits, Metadata, RecordWrite, RecordedAnswer,
+    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, Limits, Metadata, RecordWrite,
+    RecordedAnswer,
 };
 use proptest::collection::vec;
 use proptest::option;
@@ -89,7 +90,10 @@ pub(crate) fn steps(max: usize) -> impl Strategy<Value = Vec<Step>> {
             let raise = Draft { who: Who::Raise(0, EVENT_CONDITIONS), ahead: 9, ..Draft::plain() };
             let effects = vec![raise];
             let engine = EVENT_CONDITIONS;
-            steps.insert(raised_at, Step { engine, elapsed_ms: 0, wall_ms: 0, effects, restored: false });
+            steps.insert(
+                raised_at,
+                Step { engine, elapsed_ms: 0, wall_ms: 0, effects, restored: false },
+            );
         }
         // Every node starts first, since most effects would be expired otherwise.
         let starts = (0..NODES.len())

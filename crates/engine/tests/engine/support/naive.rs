@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use catga_core::{AttemptId, Condition, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
 use catga_engine::{
-    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup, Verdict,
+    Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup,
+    Verdict,
 };
 
 pub(crate) struct Counted {

@@ -306,7 +306,9 @@ fn record(write: &catga_engine::RecordWrite) -> Record {
 }
 
 fn condition(condition: &catga_core::Condition) -> Condition {
-    use catga_core::Condition::{EventsQuiet, RecordAt, StreamAbsent, StreamAt, TagQuiet, WrittenBy};
+    use catga_core::Condition::{
+        EventsQuiet, RecordAt, StreamAbsent, StreamAt, TagQuiet, WrittenBy,
+    };
     let kind = match condition {
         StreamAt { stream, version } => {
             let (stream, version) = (stream.to_string(), Some(*version));

@@ -269,19 +269,11 @@ findings! {
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
         /// A job, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
         SendForbidden = "send-forbidden" (command), Day, "A job was forbidden";
-        /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`, or
-        /// has [read `States`](../guide/reading.md#deciding-by-a-list) without `tx.require`.
-        StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without an append condition";
         /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
         StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// Background work records the tag of an [append condition](../reference/service-rules.md#guards) later,
-        /// without that condition.
-        TagUnguarded = "tag-unguarded" (handler), Day, "A tag is recorded without its append condition";
-        /// The tag of an [append condition](../reference/service-rules.md#guards) may be misspelt.
-        TagUnmatched = "tag-unmatched" (handler), Day, "The tag of an append condition may be misspelt";
         /// An `untagged` enum [reads a variant as another
         /// one](../reference/event-versions.md#values-that-cannot-be-read-back).
         VariantsAlike = "variants-alike" (message, part), Process, "An enum reads a variant as another one";

@@ -31,8 +31,8 @@ use crate::command::faults::{invalid_effect, too_late};
 use crate::command::streams::queues::EffectDecision;
 use crate::command::views::{Contest, Guards};
 
-/// A command without guards takes a turn if a hold has delayed it, and it has had this many conflicts before. An earlier
-/// turn would delay the next command on a hot stream, which would then take a turn too.
+/// A command without guards takes a turn if a hold has delayed it, and it has had this many conflicts before. An
+/// earlier turn would delay the next command on a hot stream, which would then take a turn too.
 const CONFLICTS_BEFORE_TURN: u32 = 3;
 
 /// One run of the handler of a command, with the state that is needed to commit the effect and to explain a conflict.
@@ -197,8 +197,9 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
 
     /// Ends an attempt whose `result` is not recorded.
     ///
-    /// The handler may have started from effects that had no verdict yet. Those may fail, and all other streams and views
-    /// lacked them. Without an effect, no condition notices either. So the handler runs again after their verdicts.
+    /// The handler may have started from effects that had no verdict yet. Those may fail, and all other streams and
+    /// views lacked them. Without an effect, no condition notices either. So the handler runs again after their
+    /// verdicts.
     async fn unrecorded(
         &self,
         result: Result<UntypedAnswer, Fault>,

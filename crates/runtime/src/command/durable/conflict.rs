@@ -11,7 +11,7 @@ use catga_core::{Condition, Offset, StreamName, Tag};
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
-use crate::command::views::{Contest, Guards};
+use crate::command::views::{Contest, Guards, Views};
 
 /// Why an attempt must be repeated. Usually another effect came first and broke one of its conditions. A `Conflict` is
 /// also made when nothing has failed, and the command merely has to queue behind others for a tag.
@@ -80,7 +80,16 @@ impl Conflict {
         // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
         let is_on_tag = failed.stream().is_none();
-        Self { at, stream, tag, contest: None, guards: None, ran_ahead, is_on_tag, has_called: false }
+        Self {
+            at,
+            stream,
+            tag,
+            contest: None,
+            guards: None,
+            ran_ahead,
+            is_on_tag,
+            has_called: false,
+        }
     }
 
     /// Sets [`has_called`](Self::has_called).
@@ -88,7 +97,18 @@ impl Conflict {
         Self { has_called, ..self }
     }
 
-    /// Counts the conflict for its view, tag or stream. Also raises a finding if the handler has made calls outside of its
+    /// Waits until the views on which the failed condition depends have folded up to `offset`. `of_service` are the
+    /// views of the handler's service.
+    pub(super) async fn reach_read_views(&self, of_service: &Views, offset: Offset) {
+        if self.tag.is_some() {
+            of_service.reach_for_tags(offset).await;
+        }
+        if let Some(guards) = &self.guards {
+            guards.views.reach(offset).await;
+        }
+    }
+
+    /// Counts the conflict for its subject. Also raises a finding if the handler has made calls outside of its
     /// `Tx`: those calls have taken effect, although the attempt has not.
     pub(super) fn report(&self, node: &NodeContext, handler: &str) {
         if let Some(view) = self.contest.as_ref().and_then(Contest::view) {

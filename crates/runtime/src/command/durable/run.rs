@@ -124,7 +124,8 @@ impl Run<'_> {
                     // The command waits for its turn before it catches up, so that the views include the effect of the
                     // previous command in the queue.
                     let until = self.call.until;
-                    Box::pin(StreamReader::after_conflict(commands, until, conflict, &mut turn)).await
+                    Box::pin(StreamReader::after_conflict(commands, until, conflict, &mut turn))
+                        .await
                 }
             });
             self.catch_up(last_conflict.as_deref()).await?;
@@ -180,7 +181,7 @@ impl Run<'_> {
     ///
     /// The wait is for the highest of these offsets: what this node has applied, what the leader had applied (on a
     /// follower), the position that the caller has seen, and the effect of the last `conflict`. After a conflict on a
-    /// tag or a view, this also waits for all other views that the handler has read, as by a query of another service.
+    /// tag or a view, this also waits for the views of other services that the handler may have read.
     async fn catch_up(&self, conflict: Option<&Conflict>) -> Result<(), Fault> {
         let commands = &*self.path.commands;
         let views = &self.path.views;
@@ -193,19 +194,22 @@ impl Run<'_> {
             wanted = wanted.max(Offset(orderer.head.applied));
         }
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
-        let guards = conflict.filter(|it| it.is_on_tag).and_then(|it| it.guards.as_deref());
+        let beyond_streams = conflict.filter(|conflict| conflict.is_on_tag);
         let applied = commands.node.journal.applied();
 
         // Usually everything has caught up already, and then no clock is read.
-        if guards.is_none() && applied.get() >= wanted && views.are_at_after_yield(wanted).await {
+        if beyond_streams.is_none()
+            && applied.get() >= wanted
+            && views.are_at_after_yield(wanted).await
+        {
             return Ok(());
         }
 
         let reached = async {
             applied.reach(wanted).await;
             views.reach(wanted).await;
-            if let Some(guards) = guards {
-                Box::pin(guards.views.reach(wanted)).await;
+            if let Some(conflict) = beyond_streams {
+                Box::pin(conflict.reach_read_views(views, wanted)).await;
             }
         };
         let longest_wait = commands.node.limits.visible_wait;

@@ -8,7 +8,6 @@ use crate::command::commit::Writes;
 use crate::command::faults::too_late;
 use crate::command::sends::names::{Replaced, check_replaced, give_owners};
 use crate::command::streams::boundaries::check_begun;
-use crate::command::views::guard_reads;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
 /// deadline.
@@ -65,8 +64,10 @@ pub(super) async fn find_replaced(
 }
 
 /// Adds the conditions for the reads of the handler to `tx`. Returns how many conditions it had before.
-pub(super) async fn add_guards(run: &HandlerRun<'_>, tx: &Tx, author: &mut impl Author) -> usize {
-    let guards = guard_reads(run.commands, tx, run.reads, run.has_succeeded, run.until).await;
+#[inline(never)]
+pub(super) fn add_guards(run: &HandlerRun<'_>, tx: &Tx, author: &mut impl Author) -> usize {
+    let views = run.commands.views();
+    let guards = tx.with_staged(|staged| views.guard(run.reads, run.has_succeeded, staged));
     let own_conditions = guards.added.start;
     author.note_guards(guards);
     own_conditions

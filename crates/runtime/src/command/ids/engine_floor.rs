@@ -5,13 +5,13 @@
 //!
 //! The same effect records the journal's *secret*, a random key for ids and hashes that callers must not be able to
 //! compute. So no crash can leave the version active without it. It also [marks](former_keys::mark) from where on
-//! keys have their present owners, so a journal that lacks only this mark gets the effect too.
+//! keys have their present owners. An old journal keeps the secret and the mark that it has.
 
 use std::time::Duration;
 
 use catga_core::{AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, Timestamp};
 use catga_engine::{
-    Directive, EVENT_CONDITIONS, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
+    Directive, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
 };
 use catga_journal::Journal;
 
@@ -41,9 +41,7 @@ pub(super) async fn raise(
         // Read before the version, so that the wait below cannot miss the effect.
         let next_offset = journal.applied().get().next();
         let active = journal.engine().active;
-        if active >= OLDEST_WRITTEN_ENGINE_VERSION
-            && former_keys::marked_at(journal).await?.is_some()
-        {
+        if active >= OLDEST_WRITTEN_ENGINE_VERSION {
             return Ok(());
         }
         if let Some(fault) = journal.failure() {
@@ -72,7 +70,7 @@ pub(super) async fn raise(
     }
 }
 
-/// Makes one attempt to commit the effect. It does not count if another leader has recorded it meanwhile.
+/// Makes one attempt to commit the effect. It changes nothing if another leader has recorded it meanwhile.
 async fn commit(
     node: &NodeContext,
     secrets: &Secrets,
@@ -82,20 +80,26 @@ async fn commit(
     let engine = node.journal.engine();
     let is_new = is_new(&*node.journal).await;
     let mut writes = secrets.writes().await?;
-    writes.append(former_keys::mark(is_new));
-    let to = if is_new { version_of_new_journal(node) } else { OLDEST_WRITTEN_ENGINE_VERSION };
+    if former_keys::marked_at(&*node.journal).await?.is_none() {
+        writes.append(former_keys::mark(is_new));
+    }
+    // A new journal of a single node has no build to roll back to, and no member to wait for.
+    let to = if is_new && node.peers.is_none() {
+        engine.supported
+    } else {
+        OLDEST_WRITTEN_ENGINE_VERSION
+    };
 
     let id = MessageId::new(session, SEQUENCE);
     let mut effect = Effect::new(id, AttemptId { message: id, term: 0, sequence: 0 });
     effect.at = Timestamp::from_millis(node.host.wall_ms());
     effect.records = writes.records;
     effect.conditions = writes.conditions;
-    let raises = engine.active < OLDEST_WRITTEN_ENGINE_VERSION;
-    effect.directive = raises.then_some(Directive::RaiseEngine { to });
+    effect.directive = Some(Directive::RaiseEngine { to });
 
     let committed = node.deadlines.by(until, node.journal.commit(effect)).await;
     let committed = committed.map_err(|_| in_doubt("the journal did not answer in time"))??;
-    if raises && !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
+    if !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
         tracing::info!(
             from = engine.active,
             to,
@@ -103,18 +107,6 @@ async fn commit(
         );
     }
     Ok(())
-}
-
-/// The version with which a new journal begins. It has no build to roll back to.
-///
-/// A new cluster does not wait for the members that have not reported their versions, since the guards of handlers need
-/// [`EVENT_CONDITIONS`] from the first command on.
-fn version_of_new_journal(node: &NodeContext) -> u32 {
-    let supported = node.journal.engine().supported;
-    let Some(peers) = &node.peers else { return supported };
-    let reported = peers.members().into_iter().map(|member| member.engine_version);
-    let reported = reported.filter(|version| *version >= OLDEST_WRITTEN_ENGINE_VERSION);
-    reported.fold(supported.min(EVENT_CONDITIONS), u32::min)
 }
 
 /// True if the journal has the first engine version, and has recorded only the effects that open sessions.

@@ -3,14 +3,13 @@
 //! The builder adds the views while it constructs the services. Each read names its view by a [`ViewId`].
 
 use std::fmt::Debug;
-use std::mem::take;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{Offset, ViewId, ViewSet};
 use catga_journal::Watermark;
 
-use super::{DeclaredEvents, Views};
+use super::DeclaredEvents;
 
 /// The number of nodes that this process has built.
 static NODES: AtomicU32 = AtomicU32::new(0);
@@ -26,8 +25,6 @@ pub(crate) struct AllViews {
     pub(super) aggregates: Vec<DeclaredEvents>,
     /// True if a service reads a deferred table or `States`, for which commands do not wait.
     pub(crate) has_deferred: bool,
-    /// How far each view of the service under construction has folded.
-    of_service: Vec<Arc<Watermark>>,
 }
 
 /// A projection, a table, or the indexes of an aggregate.
@@ -56,7 +53,6 @@ impl Default for AllViews {
             views: Vec::new(),
             aggregates: Vec::new(),
             has_deferred: false,
-            of_service: Vec::new(),
         }
     }
 }
@@ -77,18 +73,6 @@ impl AllViews {
     /// Notes the events of a declared aggregate, whose tags a handler may require.
     pub(crate) fn add_aggregate(&mut self, events: DeclaredEvents) {
         self.aggregates.push(events);
-    }
-
-    /// Makes the commands of the service under construction wait for the view that has folded up to `folded`.
-    pub(crate) fn wait_for(&mut self, folded: &Arc<Watermark>) {
-        if !self.of_service.iter().any(|known| Arc::ptr_eq(known, folded)) {
-            self.of_service.push(Arc::clone(folded));
-        }
-    }
-
-    /// Completes the service under construction, and returns its views. Later calls describe the next service.
-    pub(crate) fn take_views(&mut self) -> Views {
-        Views::new(take(&mut self.of_service))
     }
 
     /// The views that lack an effect up to `offset`. The result always includes [`ViewSet::STOPPED`].

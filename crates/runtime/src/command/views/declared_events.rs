@@ -30,9 +30,10 @@ pub(crate) struct EventTypes(Vec<EventType>);
 
 impl EventVisitor for EventTypes {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        // A derived event may have no tags either, so only the key tells it from one that is implemented by hand.
-        let is_derived = !E::key_fields().is_empty();
-        self.0.push(EventType { names: E::NAMES, tags: is_derived.then(E::tag_fields) });
+        // An event that is implemented by hand describes neither its key nor its tags.
+        let tags = E::tag_fields();
+        let is_derived = !tags.is_empty() || !E::key_fields().is_empty();
+        self.0.push(EventType { names: E::NAMES, tags: is_derived.then_some(tags) });
     }
 }
 

@@ -6,18 +6,16 @@
 //! | a list, a projection or a table | no event that the view folds is newer than what was read |
 //! | such a view, and requires a tag of its events | no event with that tag is newer than what was read |
 //!
-//! For example, a projection has folded up to offset 97 when the handler reads it. An event of the projection at 98 then
-//! makes the handler run again.
+//! For example, a projection has folded up to offset 97 when the handler reads it. An event of the projection at 98
+//! then makes the handler run again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
-use catga_core::{Condition, Fault, FaultCode, Offset, Staged, StreamName, Tag, Tx, TxRead};
+use catga_core::{Condition, Fault, FaultCode, Offset, Staged, StreamName, Tag, TxRead};
 use catga_journal::failpoints::Failpoint;
 
-use super::activation::activate;
 use super::declared_events::name_and_value;
 use super::{AllViews, KnownView, Views};
 use crate::base::guarded_tags;
@@ -34,10 +32,12 @@ pub(crate) struct Guards {
     pub(crate) read_upto: Offset,
 }
 
-/// Notes that the current handler is about to read `stream`. Call this before the read: if an event arrives between the
-/// two, the handler only runs once more.
+/// Notes that the current handler is about to read `stream`. Call this before the read: if an event arrives between
+/// the two, the handler only runs once more.
 pub(crate) async fn note_stream(commands: &Commands, stream: &StreamName) -> Result<(), Fault> {
-    let newest = commands.node.journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
+    let journal = &*commands.node.journal;
+    // The read has all that is applied now, but perhaps not a later event that the history has already.
+    let newest = journal.stream_page_before(stream, journal.applied().get().next(), 1).await?;
     let stream = stream.clone();
     let condition = match newest.events.first() {
         Some(event) => Condition::StreamAt { stream, version: event.meta.version },
@@ -52,34 +52,16 @@ pub(crate) fn note_condition(commands: &Commands, condition: Condition) {
     TxRead::Journal { node: commands.views().node, condition }.note();
 }
 
-/// Adds the conditions of `reads` to `tx`. `has_succeeded` is false if the transaction will record no events.
-///
-/// If a read cannot be guarded, the transaction gets that fault. A fault of the handler itself then comes first.
-pub(crate) async fn guard_reads(
-    commands: &Commands,
-    tx: &Tx,
-    reads: &[TxRead],
-    has_succeeded: bool,
-    until: Option<Duration>,
-) -> Guards {
-    let guards = tx.with_staged(|staged| commands.views().guard(reads, has_succeeded, staged));
-
-    let whole_view = tx.with_staged(|staged| {
-        staged.conditions[guards.added.clone()].iter().find_map(|condition| match condition {
-            Condition::EventsQuiet { view, .. } => Some(Arc::clone(view)),
-            _ => None,
-        })
-    });
-    if let Some(view) = whole_view
-        && let Err(fault) = activate(commands, &view, until).await
-    {
-        tx.with_staged(|staged| staged.fail(fault));
-    }
-    guards
-}
-
 impl AllViews {
-    fn guard(&self, reads: &[TxRead], has_succeeded: bool, staged: &mut Staged) -> Guards {
+    /// Adds the conditions of `reads` to `staged`. `has_succeeded` is false if the transaction will record no events.
+    ///
+    /// If a read cannot be guarded, the transaction gets that fault. A fault of the handler itself then comes first.
+    pub(crate) fn guard(
+        &self,
+        reads: &[TxRead],
+        has_succeeded: bool,
+        staged: &mut Staged,
+    ) -> Guards {
         let mut added = Vec::new();
         let mut oldest_reads = BTreeMap::<usize, Offset>::new();
         for read in reads {

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Condition, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
-    RecordedEvent, StreamName, Timestamp, TxReads, panic_message,
+    Aggregate, Boundary, CallSite, Condition, EventMeta, Fault, FaultCode, FoldError, Offset,
+    Position, RecordedEvent, StreamName, Timestamp, TxReads, panic_message,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;

@@ -149,7 +149,7 @@ impl Assembly {
         self.wiring.dependencies.check(&mut self.wiring.faults);
         // Take the views that the constructor has asked for, even if it has failed. Otherwise they would count as views
         // of the next service.
-        let views = self.wiring.views.take_views();
+        let views = self.wiring.reach.take_views();
 
         match made {
             Ok(service) => S::register(&mut ServiceRegistrar {

@@ -20,7 +20,7 @@ use crate::base::message_type::MessageType;
 use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, NameCollisions};
-use crate::command::views::{AllViews, DeclaredEvents, KnownView, Views};
+use crate::command::views::{AllViews, DeclaredEvents, KnownView, ViewReach, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
 use crate::outside::Dependencies;
@@ -91,8 +91,10 @@ pub struct Wiring {
     message_types: BTreeMap<&'static str, MessageType>,
     /// The contracts of all clients, and those of [`Builder::requires`](crate::Builder::requires).
     required_contracts: Vec<RequiredContract>,
-    /// Describes the views for the guards of handlers, and notes those of the service that is being built.
+    /// Describes the views for the guards of handlers.
     pub(crate) views: AllViews,
+    /// Tracks which views each service can read, either directly or by querying other services.
+    pub(crate) reach: ViewReach,
     /// The node that is being built. It is unset until that node exists, so clients and handles work only from then on.
     pub(crate) node: Late<NodeInner>,
     /// The same node as a trait object, for the modules of the runtime that must not depend on `NodeInner`.
@@ -127,6 +129,7 @@ impl Default for Wiring {
             message_types: BTreeMap::new(),
             required_contracts: Vec::new(),
             views: AllViews::default(),
+            reach: ViewReach::default(),
             node: Late::unset(),
             running: Late::unset(),
             faults: Vec::new(),
@@ -177,7 +180,7 @@ impl Wiring {
     pub fn projection<P: Projection>(&mut self) -> View<P> {
         // Later requests for `P` share the view that the first request has created.
         if let Some((view, folded)) = self.shared_views.get::<P, (View<P>, Arc<Watermark>)>() {
-            self.views.wait_for(folded);
+            self.reach.add_view(folded);
             return view.clone();
         }
 
@@ -194,7 +197,7 @@ impl Wiring {
         let lacks = projector.provenance.lacks.clone();
         self.projectors.push(projector);
 
-        self.views.wait_for(&folded);
+        self.reach.add_view(&folded);
         let view = View::over(cell).noted_as(self.views.add(KnownView {
             name: P::NAME.into(),
             events: DeclaredEvents::of(P::EVENTS, P::visit_events),
@@ -213,7 +216,7 @@ impl Wiring {
     pub fn table<T: TableProjection>(&mut self) -> Table<T> {
         let table = self.shared_table::<T>();
         table.demand.make_eager();
-        self.views.wait_for(&table.folded);
+        self.reach.add_view(&table.folded);
         let id = self.add_table::<T>(&table, Some(table.folded.clone()));
         Table::over(table).noted_as(id)
     }
@@ -324,6 +327,7 @@ impl Wiring {
     /// Returns a client of the contract `C`. It works once the node runs.
     pub fn client<C: Contract>(&mut self) -> Client<C> {
         self.refer_to::<C>();
+        self.reach.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
         Client::wired(NodeHandle(self.node.clone()))
     }
 
@@ -345,6 +349,7 @@ impl Wiring {
 
     /// Returns a handle to the node that is being built. It works once the node runs.
     pub fn node_handle(&self) -> NodeHandle {
+        self.reach.add_node_handle();
         NodeHandle(self.node.clone())
     }
 

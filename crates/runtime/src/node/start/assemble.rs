@@ -111,6 +111,7 @@ impl Assembly {
         let context = &commands.node;
         context.tenant_rules.get_or_init(|| take(&mut self.wiring.tenants));
         commands.releases.start(take(&mut self.wiring.name_collisions), now);
+        self.wiring.reach.link(&self.views);
         commands.views.get_or_init(|| take(&mut self.wiring.views));
 
         let metrics = Arc::new(Metrics::new(context.tracer.clone(), context.error_texts.in_logs()));

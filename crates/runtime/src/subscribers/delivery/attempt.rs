@@ -63,15 +63,19 @@ impl OwnershipEpoch<'_> {
             let mut next = next.clone();
             next.end_doubts(new_attempts);
 
-            let Some(Staged { writes, tenant, cause, has_tags, guards, rerun: earlier }) = staged else {
+            let Some(Staged { writes, tenant, cause, has_tags, guards, rerun: earlier }) = staged
+            else {
                 // Nothing is staged, so the cursor can be recorded later.
                 recorder.advance(next);
                 break;
             };
 
-            let contest = guards.as_deref().and_then(|guards| contest_of(guards, &writes.conditions));
+            let contest =
+                guards.as_deref().and_then(|guards| contest_of(guards, &writes.conditions));
             let own_hold = earlier.turn.as_deref().map(Turn::hold);
-            if let Some(held) = commands.committer.holds.wait(&writes.events, own_hold, Duration::MAX) {
+            if let Some(held) =
+                commands.committer.holds.wait(&writes.events, own_hold, Duration::MAX)
+            {
                 held.await;
             }
 
@@ -88,9 +92,10 @@ impl OwnershipEpoch<'_> {
                 }
                 Err(reason) => return Err(reason),
             };
-            let may_have_lagged = has_tags || guards.as_ref().is_some_and(|it| it.read_upto < conflict);
+            let may_have_lagged =
+                has_tags || guards.as_ref().is_some_and(|it| it.read_upto < conflict);
             match plan_rerun(owner, earlier, conflict, may_have_lagged, retry_began) {
-                Ok(planned) => rerun = Rerun { guards, contest, ..planned },
+                Ok(planned) => rerun = Rerun { had_tags: has_tags, guards, contest, ..planned },
                 Err(error) => return failed_unless_draining(owner, error),
             }
         }

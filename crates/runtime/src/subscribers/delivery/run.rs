@@ -47,6 +47,8 @@ pub(crate) struct Rerun {
     pub(super) conflicts: u32,
     /// The offset of the effect with which the previous run conflicted.
     pub(super) last_conflict: Option<Offset>,
+    /// True if the previous run has called `tx.require(tag)`.
+    pub(super) had_tags: bool,
     /// The guards of the previous run.
     pub(super) guards: Option<Arc<Guards>>,
     /// The conditions of the previous run, if it had guards. The next run then needs a turn.
@@ -114,12 +116,11 @@ async fn handle_with_tx(
         // The earlier turns have recorded events too.
         wanted = wanted.max(commands.node.journal.applied().get());
     }
-    subscription.catch_up(commands, work, wanted, rerun.guards.as_deref()).await?;
+    subscription.catch_up(commands, work, wanted, &rerun).await?;
 
     let id_key = commands.secrets.for_delivery(event.meta.position.offset).await?;
     let id_check = commands.node.ids_of_delivery(event.meta.position.offset).await?;
-    let applied = commands.node.journal.applied().get();
-    let views = subscription.views.slowest(applied);
+    let views = subscription.views.slowest(commands.node.journal.applied().get());
     let source: Arc<dyn Source> = commands.streams.clone();
     // Give the `Tx` the subscriber name and the journal incarnation that the event's first attempt had. It derives its
     // ids from them, so the ids stay the same after a rename or a restore.
@@ -158,10 +159,12 @@ async fn handle_with_tx(
         }
     }
 
-    // A run that writes nothing needs no effect, unless a lagging view may be the reason. Committing the empty effect
-    // then checks the conditions, and forces a rerun if so.
+    // A run that writes nothing needs no effect, unless the reason may be a view that lacked the delivered event.
+    // Committing the empty effect then checks the conditions, and forces a rerun if so.
     let guards = author.guards.take();
-    let may_have_lagged = requires_tag || guards.as_ref().is_some_and(|it| it.read_upto < applied);
+    let delivered_at = event.meta.position.offset;
+    let may_have_lagged =
+        requires_tag || guards.as_ref().is_some_and(|it| it.read_upto < delivered_at);
     if writes.events.is_empty() && writes.records.is_empty() && !may_have_lagged {
         return Ok(None);
     }

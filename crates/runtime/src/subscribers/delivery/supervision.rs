@@ -6,6 +6,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_telemetry::SpanKind;
 
+use super::run::Rerun;
 use super::target::DeliveryError;
 use crate::base::error_texts::without_middle;
 use crate::base::retry_hints::text::TIMED_OUT;
@@ -14,7 +15,6 @@ use crate::base::supervisor::{Interrupted, Work};
 use crate::base::telemetry::job_span;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
-use crate::command::views::Guards;
 use crate::subscribers::Subscription;
 
 /// An error text is cut to this many characters before it is logged or reported, since it may quote a whole response.
@@ -36,7 +36,7 @@ impl Subscription {
         // Wait until the views that the subscriber reads have folded this event.
         let offset = event.meta.position.offset;
         if !self.views.are_at(offset) {
-            Box::pin(self.catch_up(commands, work, offset, None)).await?;
+            Box::pin(self.catch_up(commands, work, offset, &Rerun::default())).await?;
         }
 
         if self.is_paused_by_operator(commands) {
@@ -84,19 +84,21 @@ impl Subscription {
     /// Waits until the views of the subscriber's service have folded the effects up to `wanted`. Fails after
     /// `limits.visible_wait`.
     ///
-    /// `guards` are those of the previous run, if that has conflicted. The wait then also includes the views that this
-    /// run has read, such as those of other services.
+    /// After a conflict, the wait also includes the views of other services that the previous run may have read.
     pub(super) async fn catch_up(
         &self,
         commands: &Commands,
         work: &Work,
         wanted: Offset,
-        guards: Option<&Guards>,
+        rerun: &Rerun,
     ) -> Result<(), DeliveryError> {
         let reached = async {
             commands.node.journal.applied().reach(wanted).await;
             self.views.reach(wanted).await;
-            if let Some(guards) = guards {
+            if rerun.had_tags {
+                self.views.reach_for_tags(wanted).await;
+            }
+            if let Some(guards) = &rerun.guards {
                 guards.views.reach(wanted).await;
             }
         };
@@ -105,8 +107,8 @@ impl Subscription {
         commands.node.deadlines.by(until, reached).await.map_err(|_| {
             let message = format!("the views of its service did not reach offset {wanted} in time");
             let error = WorkError::from(Fault::new(FaultCode::PositionNotReached, message));
-            if guards.is_some() {
-                // Only this rerun needs the views that were read. Fail the event, so that it can be set aside and other events
+            if rerun.had_tags || rerun.guards.is_some() {
+                // Only this rerun needs those other views. Fail the event, so that it can be set aside and other events
                 // can go on.
                 DeliveryError::Failed(error)
             } else {

@@ -49,7 +49,7 @@ pub(crate) struct ReadLimit {
 /// Who reads.
 pub(crate) struct Caller {
     pub(crate) scope: TenantScope,
-    /// True if the caller has a `Tx`, and relies on `Tx::require` to guard its decision.
+    /// True if the read adds a condition to the transaction of the caller.
     pub(crate) needs_guard: bool,
     /// True if a list may lack the streams that have failed.
     pub(crate) accepts_incomplete: bool,

@@ -29,11 +29,8 @@ pub(super) struct DeadLetters {
     /// The entries of the list, oldest first. The fields below summarize them.
     effects: Vec<HeldEffect>,
     streams: BTreeSet<String>,
-    tag_hashes: BTreeSet<u64>,
     /// The number of dead letters.
     failed: usize,
-    /// True if a held effect may have a tag that is not in `tag_hashes`.
-    pub(super) has_unknown_tags: bool,
     /// True if there may be parked effects that are not in `effects`.
     pub(super) has_unlisted: bool,
     /// A retry or a discard may release more parked effects than fit into one transaction. This is true until the last
@@ -150,9 +147,7 @@ impl DeadLetters {
     /// Appends `effect`, which must be newer than all listed effects.
     pub(super) fn push(&mut self, effect: HeldEffect) {
         self.streams.extend(effect.streams.iter().cloned());
-        self.tag_hashes.extend(&effect.tags);
         self.failed += usize::from(effect.failure.is_some());
-        self.has_unknown_tags |= !effect.has_tags;
         self.has_unlisted |= effect.precedes_unlisted;
         self.is_unparking |= effect.resumes_unparking;
         self.effects.push(effect);
@@ -172,10 +167,6 @@ impl DeadLetters {
     /// True if a held effect is on `stream`, so that later effects on the stream must be parked.
     pub(super) fn has_stream(&self, stream: &str) -> bool {
         self.streams.contains(stream)
-    }
-
-    pub(super) fn has_tag_hash(&self, hash: u64) -> bool {
-        self.tag_hashes.contains(&hash)
     }
 
     /// The offset just before the first held effect, up to which the rows are complete. `None` if no effect is held.

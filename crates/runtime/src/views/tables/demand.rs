@@ -137,10 +137,6 @@ impl ReadTable for DeferredReader {
     fn lacking(&self) -> Option<&'static str> {
         self.table.lacking()
     }
-
-    fn has_dead_letters(&self) -> bool {
-        self.table.has_dead_letters()
-    }
 }
 
 catga_host::debug_fields!(DeferredReader { table, .. });

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Offset, RecordedEvent, Tag, payload_hash};
+use catga_core::{Offset, RecordedEvent};
 use prost::Message;
 
 use super::dead_letters::DeadLetters;
@@ -29,20 +29,12 @@ pub(super) struct HeldEffect {
     /// Why the effect is a dead letter; `None` if it is only parked.
     #[prost(message, optional, tag = "3")]
     pub(super) failure: Option<FailedEvent>,
-    /// The hashed tags of the effect's events, again counting only those that the table folds. If a handler reads the
-    /// table and passes one of these tags to `Tx::require`, its command fails, because the rows that it has read lack
-    /// an event with that tag.
-    #[prost(fixed64, repeated, tag = "4")]
-    pub(super) tags: Vec<u64>,
-    /// False if held effects may have tags that are in no entry's `tags`. That has two causes: the entry was stored
-    /// without tags; or unlisted effects follow this one, and may have tags that no entry records.
-    #[prost(bool, tag = "5")]
-    pub(super) has_tags: bool,
+    // The numbers 4 and 5 are in stored entries, and must not be used again.
     /// True if there may be unlisted effects after this one.
     #[prost(bool, tag = "6")]
     pub(super) precedes_unlisted: bool,
     /// True if a retry or a discard has released more effects than fit into one transaction, and the next transaction
-    /// must continue at this effect. `streams` and `tags` then also include those of the unlisted effects after it.
+    /// must continue at this effect. `streams` then also includes those of the unlisted effects after it.
     #[prost(bool, tag = "7")]
     pub(super) resumes_unparking: bool,
 }
@@ -73,31 +65,18 @@ impl HeldEffect {
     pub(super) fn new(at: Offset, events: &[RecordedEvent], failure: Option<FailedEvent>) -> Self {
         let distinct: BTreeSet<_> = events.iter().map(|event| event.meta.stream.as_str()).collect();
         let streams = distinct.iter().map(|&stream| stream.to_owned()).collect();
-
-        let mut tags = Vec::new();
-        for event in events {
-            tags.extend(event.tags.iter().map(tag_hash));
-        }
-        Self { offset: at.0, streams, failure, tags, has_tags: true, ..Self::default() }
+        Self { offset: at.0, streams, failure, ..Self::default() }
     }
 
     /// Marks this effect as the *resume point*: a retry or a discard has filled the current transaction, and the next
     /// transaction continues here.
     ///
     /// The current transaction removes the entries of the effects that it has written. But unlisted effects after this
-    /// one may still be waiting, and only those entries recorded their streams and tags. So this entry inherits both.
-    ///
-    /// `streams` are the streams of all held effects up to this one. `listed` supplies the tags. It is the whole list
-    /// as it was before this step of the retry or discard.
-    pub(super) fn into_resume_point(self, streams: BTreeSet<String>, listed: &[Self]) -> Self {
-        let mut tags = Vec::new();
-        for effect in listed {
-            tags.extend_from_slice(&effect.tags);
-        }
+    /// one may still be waiting, and only those entries recorded their streams. So this entry inherits `streams`, which
+    /// are those of all held effects up to this one.
+    pub(super) fn into_resume_point(self, streams: BTreeSet<String>) -> Self {
         Self {
             streams: streams.into_iter().collect(),
-            tags: BTreeSet::from_iter(tags).into_iter().collect(),
-            has_tags: listed.iter().all(|effect| effect.has_tags),
             precedes_unlisted: true,
             resumes_unparking: true,
             ..self
@@ -117,23 +96,11 @@ impl HeldEffect {
     /// Decides whether this effect gets an entry although the list is full. Returns that entry, or `None` if the effect
     /// stays unlisted. The effect must be one that [can be unlisted](Self::can_be_unlisted).
     ///
-    /// An entry is needed in two cases, each time to store a flag:
-    /// - This is the first effect beyond the limit. Its entry sets `precedes_unlisted`.
-    /// - This is the first effect beyond the limit with a tag that no entry in `held` has. Its entry sets `has_tags` to
-    ///   false, which means "any tag may be held", so later effects with further new tags need no entry.
+    /// Only the first effect beyond the limit needs an entry, which sets `precedes_unlisted`.
     pub(super) fn entry_beyond_limit(self, held: &[&DeadLetters]) -> Option<Self> {
-        let is_held_tag = |&tag: &u64| held.iter().any(|list| list.has_tag_hash(tag));
-        let are_tags_covered = held.iter().any(|list| list.has_unknown_tags)
-            || (self.has_tags && self.tags.iter().all(is_held_tag));
-
-        if are_tags_covered && held.iter().any(|list| list.has_unlisted) {
+        if held.iter().any(|list| list.has_unlisted) {
             return None;
         }
-        Some(Self { has_tags: are_tags_covered, precedes_unlisted: true, ..self })
+        Some(Self { precedes_unlisted: true, ..self })
     }
-}
-
-/// The form in which a [`HeldEffect`] stores `tag`.
-pub(super) fn tag_hash(tag: &Tag) -> u64 {
-    payload_hash(tag.as_str().as_bytes())
 }

@@ -204,7 +204,7 @@ impl ReadTable for TableState {
     ) -> TableFuture<'_, Result<RowSet, Fault>> {
         // The table notes a dead letter before its offset passes it, so this order cannot miss one.
         let folded = self.folded.get();
-        if self.stopped.get().is_some() || self.has_any_upto(Offset(u64::MAX)) {
+        if self.stopped.get().is_some() || self.lacking().is_some() {
             return Box::pin(std::future::ready(Err(incomplete_view(self.definition.name))));
         }
         view.note_read(folded);
@@ -220,10 +220,6 @@ impl ReadTable for TableState {
             return Some("the rows of its dead letters");
         }
         self.provenance.lacks.get().map(|_| "events")
-    }
-
-    fn has_dead_letters(&self) -> bool {
-        self.dead_letters.lock().has_unknown_tags
     }
 }
 

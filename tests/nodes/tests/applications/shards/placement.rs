@@ -196,7 +196,7 @@ pub(super) async fn try_start(
 }
 
 pub(super) async fn start(host: &Arc<VirtualHost>, shards: Shards) -> Vec<Node> {
-    try_start(host, &shards, |builder| builder).await.expect("they start")
+    try_start(host, &shards, |builder| builder.aggregate::<Counter>()).await.expect("they start")
 }
 
 pub(super) async fn act(node: &Node, key: &str, deed: Deed) -> Answer<String, Declined> {

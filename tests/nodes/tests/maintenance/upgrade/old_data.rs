@@ -110,6 +110,45 @@ fn the_start_raises_old_data_and_only_later_events_get_secret_ids() {
     }
 }
 
+/// Replies with the number of orders.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "desk.count", reply = usize)]
+struct CountOrders {}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct OrderCount(usize);
+
+#[projection(name = "order-count", version = 1)]
+impl OrderCount {
+    fn created(&mut self, _event: &OrderCreated) {
+        self.0 += 1;
+    }
+}
+
+struct Accountant(View<OrderCount>);
+
+#[service]
+impl Accountant {
+    async fn count(&self, _cmd: CountOrders, _tx: &mut Tx) -> Answer<usize> {
+        Ok(self.0.read(|count| count.0)?)
+    }
+}
+
+#[test]
+fn a_handler_decides_by_a_view_from_the_first_start_on_data_of_version_7() {
+    catga_testkit::run(1, async |host| {
+        copy_golden("engine-7/data", &host, "/data").await;
+        for _start in 0..2 {
+            let builder = shop().service(|n| Accountant(n.projection())).name("golden");
+            let node =
+                builder.host(host.clone()).data_dir("/data").start().await.expect("it starts");
+            assert_eq!(active(&node), OLDEST_WRITTEN);
+            assert!(node.send(CountOrders {}).await.expect("its condition holds") >= 60);
+            node.shutdown().await;
+        }
+    });
+}
+
 #[test]
 fn old_data_on_a_full_disk_is_only_read_until_there_is_room() {
     catga_testkit::run(1, async |host| {

@@ -10,7 +10,7 @@ const OPEN_MAX: u64 = 3;
 #[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Guard {
     Required,
-    Forgotten,
+    Default,
     Waived,
 }
 
@@ -62,23 +62,12 @@ fn a_required_tag_keeps_concurrent_commands_within_the_limit() {
 }
 
 #[test]
-fn a_decision_without_a_guard_is_a_finding_that_says_what_to_do() {
-    run(1, async |host| {
-        let nodes = [start(&host, limited_shop()).await];
-        assert!(race(&nodes, 10, Guard::Forgotten).await > 3, "the commands overlap");
-        let message = finding(&nodes[0], "state-unguarded").expect("a finding");
-        assert!(message.contains("`order.place-limited`"), "{message}");
-        assert!(message.contains("tx.require"), "{message}");
-    });
-}
-
-#[test]
-fn neither_an_unguarded_read_nor_a_query_is_a_finding() {
-    run(1, async |host| {
-        let node = start(&host, limited_shop()).await;
-        assert_eq!(node.send(PlaceLimited(1, Guard::Waived)).await, Ok(true));
-        assert_eq!(node.ask(ListOrders(Of::Caller)).await, Ok(vec![1]));
-        place(&node, 2, "ann", 0).await;
-        assert_eq!(findings(&node), NO_FINDINGS);
-    });
+fn only_an_unguarded_list_lets_concurrent_commands_pass_the_limit() {
+    for (guard, is_kept) in [(Guard::Default, true), (Guard::Waived, false)] {
+        run(1, async |host| {
+            let nodes = [start(&host, limited_shop()).await];
+            assert_eq!(race(&nodes, 10, guard).await == 3, is_kept);
+            assert_eq!(findings(&nodes[0]), NO_FINDINGS);
+        });
+    }
 }

@@ -37,7 +37,7 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     let finding = node.health().findings.pop().expect("a finding");
     assert_eq!(finding.code, "table-dead-letters");
     assert!(finding.message.contains("CHECK constraint failed: cents >= 0"), "{finding}");
-    node.send(SellFirst { sku: "rice".into() }).await.expect("no dead letter has its tag");
+    sell(&node, "rice", &[1]).await;
 
     let position = node.dead_letters("sales").await.expect("listed")[0].position;
     node.retry_dead_letter("sales", position, 1).await.expect("requested");
@@ -84,12 +84,14 @@ async fn the_letters_of_a_node_include_those_of_its_tables() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_command_cannot_require_the_tag_of_a_dead_letter() {
+async fn a_command_cannot_decide_by_a_table_with_a_dead_letter() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = start_v2(dir.path(), 9).await;
     sell(&node, "tea", &[-1]).await;
-    let refused = node.send(SellFirst { sku: "tea".into() }).await.expect_err("tea is missing");
-    assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
+    for sku in ["tea", "rice"] {
+        let refused = node.send(SellFirst { sku: sku.into() }).await.expect_err("a row is missing");
+        assert_eq!(refused.fault().map(Fault::code), Some(FaultCode::ProjectionQuarantined));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -162,7 +164,7 @@ async fn any_number_of_effects_wait_behind_a_dead_letter() {
         sell(&node, "milk", &[cents]).await;
     }
     assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 1)]));
-    node.send(SellFirst { sku: "rice".into() }).await.expect("no held effect has its tag");
+    sell(&node, "rice", &[1]).await;
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
     for (milk, tea) in [(1, 4), (1, 9), (2, 9)] {

@@ -30,8 +30,8 @@ async fn check(path: &Path) {
     };
     let failed_at = std::fs::read_to_string(path.join("failed-at.txt")).expect("a time");
     assert_eq!((letter.at.to_string(), letter.parked), (failed_at, 1), "it is not rebuilt");
-    node.send(SellFirst { sku: "tea".into() }).await.expect_err("a dead letter has its tag");
-    node.send(SellFirst { sku: "rice".into() }).await.expect("none has this tag");
+    node.send(SellFirst { sku: "tea".into() }).await.expect_err("the table lacks its row");
+    sell(&node, "rice", &[1]).await;
     node.shutdown().await;
 }
 

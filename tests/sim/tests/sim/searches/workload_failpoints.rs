@@ -50,6 +50,7 @@ searches! {
     detects_payload_with_each_failure: PayloadWithEachFailure violates Resources;
     detects_past_version_as_current: PastVersionAsCurrent violates Replies;
     detects_guard_ignores_views: GuardIgnoresViews violates Conflicts;
+    detects_reads_unguarded: ReadsUnguarded violates Conflicts;
     detects_forgets_before_subscribers: ForgetsBeforeSubscribers violates Completion;
     detects_forgets_before_views: ForgetsBeforeViews violates Completion;
     detects_index_keeps_former_entries: IndexKeepsFormerEntries violates Views;

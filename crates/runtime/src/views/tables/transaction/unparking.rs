@@ -131,7 +131,7 @@ impl Transaction<'_> {
                 // transaction resumes without knowing the request.
                 let is_past_request = request.is_none_or(|request| request.effect.0 < offset);
                 if self.is_full() && is_past_request {
-                    self.change.added.push(effect.into_resume_point(former_streams, &former_list));
+                    self.change.added.push(effect.into_resume_point(former_streams));
                     for later in listed {
                         self.change.added.push(later);
                     }
