@@ -25,6 +25,10 @@ pub trait Stream: 'static {
     /// The name of the category, such as `order`.
     const CATEGORY: &'static str;
 
+    /// Some if it is an aggregate with indexes.
+    #[doc(hidden)]
+    const INDEX_CHECK: Option<crate::IndexCheck> = None;
+
     /// Where in its stream the event with this name may be; none if nothing folds it. `Tx::append` and `publish`
     /// refuse any other place.
     fn place_of(event: &str) -> Option<StreamPlace> {
@@ -259,9 +263,9 @@ tuple_keys!(A 0, B 1, C 2, D 3);
 
 /// A key and a value that mark events of any stream: `#[event(tag = customer_id)]`.
 ///
-/// A handler that decides from a read model adds an append condition with `tx.require(tag)`. Its transaction then
-/// conflicts if an event with the tag is newer than the read model. (Dynamic consistency boundaries: Sara Pellegrini,
-/// "Killing the aggregate", 2023.)
+/// A handler that decides from a read model narrows its append condition with `tx.require(tag)`. Its transaction then
+/// conflicts only if an event with the tag is newer than the read model. (Dynamic consistency boundaries: Sara
+/// Pellegrini, "Killing the aggregate", 2023.)
 ///
 /// A tag is named after its field. So if another event calls the customer `buyer`, require both tags. Values are
 /// compared exactly: to ignore case, tag a field that has the value in lower case.

@@ -10,9 +10,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Fault, HandlerScope, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
+    Aggregate, Fault, HandlerScope, Index, StreamKey, StreamName, TxReads, ViewId, read_state,
 };
-use catga_journal::Watermark;
 
 pub use self::list::List;
 use super::indexes::reader::Caller;
@@ -21,6 +20,7 @@ use crate::base::context::NodeContext;
 use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
+use crate::command::views::note_stream;
 use crate::history::events::caller_has_tx;
 
 /// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
@@ -36,7 +36,7 @@ use crate::history::events::caller_has_tx;
 /// # #[event(name = "order.placed", stream = Order, key = id)]
 /// # struct Placed { id: u64, customer: String }
 ///
-/// #[derive(Clone, Serialize, Deserialize)]
+/// #[derive(Clone, Debug, Serialize, Deserialize)]
 /// struct Order { id: u64, customer: String }
 ///
 /// #[aggregate(name = "order")]
@@ -68,10 +68,9 @@ use crate::history::events::caller_has_tx;
 /// copy may lack events. Use a projection or a table for those.
 ///
 /// # States that are not stored
-/// The indexes store no state that serde changes, or that exceeds 16 MiB. The node logs one warning, and folds the
-/// whole stream for each change and each list that has the state. The results stay right, but are slower. Derive
-/// `PartialEq` or `Debug` for the state, so that the node can compare it with its decoded copy. It prefers `PartialEq`,
-/// so an implementation by hand must compare all fields.
+/// The indexes store a state only if it is read back unchanged, and has at most 16 MiB. Derive `Debug` for it, by which
+/// the node checks that; it also uses `PartialEq` if there is one. For any other state, the node logs one warning, and
+/// folds the whole stream for each change and each list that has the state. The results stay right, but are slower.
 pub struct States<A> {
     source: StateSource,
     aggregate: PhantomData<fn() -> A>,
@@ -85,24 +84,22 @@ struct StateSource {
     /// `None` if each read is made for the tenant of the current call.
     scope: Option<TenantScope>,
     is_unguarded: bool,
+    accepts_incomplete: bool,
 }
 
 /// What all [`States`] of one aggregate share on a node.
 #[derive(Clone, Debug)]
 pub(crate) struct DeclaredStates {
     pub(crate) aggregate: TypeId,
-    /// Each read adds this view to those that the current handler has read.
-    pub(crate) view: ViewSet,
-    /// How far that view counts as folded: always to the end, since commands never wait for it.
-    pub(crate) folded: Arc<Watermark>,
+    /// The view by which a transaction is guarded that reads a list. `None` if there is no `indexer`.
+    pub(crate) view: Option<ViewId>,
     /// `None` if the aggregate has no indexes, or the node does not keep them.
     pub(crate) indexer: Option<Arc<Indexer>>,
 }
 
 impl DeclaredStates {
     pub(crate) fn without_indexes<A: Aggregate>() -> Self {
-        let folded = Arc::new(Watermark::new(Offset(u64::MAX)));
-        Self { aggregate: TypeId::of::<A>(), view: ViewSet::default(), folded, indexer: None }
+        Self { aggregate: TypeId::of::<A>(), view: None, indexer: None }
     }
 
     pub(crate) fn find<A: Aggregate>(all: &[Self]) -> Option<&Self> {
@@ -112,7 +109,13 @@ impl DeclaredStates {
 
 impl<A: Aggregate> States<A> {
     pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates) -> Self {
-        let source = StateSource { node, declared, scope: None, is_unguarded: false };
+        let source = StateSource {
+            node,
+            declared,
+            scope: None,
+            is_unguarded: false,
+            accepts_incomplete: false,
+        };
         Self { source, aggregate: PhantomData }
     }
 
@@ -123,8 +126,8 @@ impl<A: Aggregate> States<A> {
 
     /// Reads the aggregate of the stream `key`; none if the stream does not exist or has ended.
     ///
-    /// This adds no condition to a transaction. A handler that decides by the aggregate uses
-    /// [`Tx::load`](catga_core::Tx::load).
+    /// In a handler with a `Tx`, this adds the condition of [`Tx::load`](catga_core::Tx::load). Prefer that method for
+    /// a stream that the handler changes, since its commands then share the syncs of the disk.
     ///
     /// # Errors
     /// When the stream cannot be read or folded, or belongs to [another tenant](crate::Builder::separate_tenants) or
@@ -135,6 +138,9 @@ impl<A: Aggregate> States<A> {
         let commands = node.commands();
         let caller = self.source.begin_read(&commands.node).await?;
         commands.node.copied.check_own(&stream)?;
+        if !self.source.is_unguarded && TxReads::are_collected() {
+            Box::pin(note_stream(commands, &stream)).await?;
+        }
 
         // The first condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() }
@@ -169,13 +175,21 @@ impl<A: Aggregate> States<A> {
         self.within(TenantScope::Of(Some(tenant.into())))
     }
 
+    /// Returns states whose lists leave out the streams that cannot be folded or indexed, and do not fail for them. Use
+    /// them for queries where a partial result is better than none.
+    #[must_use]
+    pub fn even_if_incomplete(&self) -> Self {
+        let source = StateSource { accepts_incomplete: true, ..self.source.clone() };
+        Self { source, aggregate: PhantomData }
+    }
+
     fn within(&self, scope: TenantScope) -> Self {
         let source = StateSource { scope: Some(scope), ..self.source.clone() };
         Self { source, aggregate: PhantomData }
     }
 
     /// Returns states for a handler with a `Tx` whose decision stays right if the aggregates change meanwhile. Their
-    /// reads do not raise the finding `state-unguarded`.
+    /// reads add no condition to the transaction.
     #[must_use]
     pub fn unguarded(&self) -> Self {
         let source = StateSource { is_unguarded: true, ..self.source.clone() };
@@ -184,12 +198,9 @@ impl<A: Aggregate> States<A> {
 }
 
 impl StateSource {
-    /// Notes the read for the guards of the current handler, and returns who reads. Outside of a query and of a
-    /// transaction, nothing has waited for the acknowledged writes yet, so it does.
+    /// Returns who reads. Outside of a query and of a transaction, nothing has waited for the acknowledged writes yet,
+    /// so it does.
     async fn begin_read(&self, node: &NodeContext) -> Result<Caller, Fault> {
-        if !self.is_unguarded {
-            self.declared.view.note_read();
-        }
         let scope = self.scope.clone().unwrap_or_else(TenantScope::current);
         node.check_tenant(scope.tenant())?;
 
@@ -197,7 +208,11 @@ impl StateSource {
         if node.peers.is_some() && !has_tx && !HandlerScope::is_query() {
             Box::pin(node.confirmed_head(node.limits.deadline)).await?;
         }
-        Ok(Caller { scope, needs_guard: !self.is_unguarded && has_tx })
+        Ok(Caller {
+            scope,
+            needs_guard: !self.is_unguarded && has_tx,
+            accepts_incomplete: self.accepts_incomplete,
+        })
     }
 }
 

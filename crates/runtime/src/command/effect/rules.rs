@@ -23,6 +23,20 @@ pub(super) async fn check_begun_in_time(
     }
 }
 
+/// Runs the index methods of the aggregates that `tx` changes, which may have to read a stream. A panic becomes the
+/// fault of `tx`.
+pub(super) async fn check_indexes_in_time(run: &HandlerRun<'_>, tx: &Tx) -> Result<(), Fault> {
+    // The source of `tx` would wait for the commands that queue at the stream.
+    let check = tx.check_indexes(&*run.commands.streams);
+    match run.until {
+        Some(until) => {
+            run.commands.node.deadlines.by(until, check).await.map_err(|_| too_late())?
+        }
+        None => check.await,
+    }
+    Ok(())
+}
+
 /// Gives the named sends of `tx` their stored names. For each waiting send that they replace, finds the event or
 /// command that caused it.
 pub(super) async fn find_replaced(
@@ -49,19 +63,14 @@ pub(super) async fn find_replaced(
     check_replaced(node, tx.context(), &sends, run.command).await
 }
 
-/// Tightens the conditions from `tx.require` if needed. Returns true if one of the conditions is on a tag.
-///
-/// Such a condition assumes that the handler's views included all events up to the offset of `run.guard`. If a view
-/// may have lacked some, the effect counts only if no event has ever had one of the required tags.
-#[inline]
-pub(super) fn cover_views(run: &HandlerRun<'_>, staged: &mut Staged) -> Result<bool, Fault> {
-    let requires_tag = run.views.finish(run.guard, run.read, &mut staged.conditions)?;
-    if requires_tag {
-        run.views.check_tags(&run.commands.node, run.decider, run.read, staged);
-    } else if run.read.0 != 0 {
-        run.views.check_states_guarded(&run.commands.node, run.decider, run.read, staged);
-    }
-    Ok(requires_tag)
+/// Adds the conditions for the reads of the handler to `tx`. Returns how many conditions it had before.
+#[inline(never)]
+pub(super) fn add_guards(run: &HandlerRun<'_>, tx: &Tx, author: &mut impl Author) -> usize {
+    let views = run.commands.views();
+    let guards = tx.with_staged(|staged| views.guard(run.reads, run.has_succeeded, staged));
+    let own_conditions = guards.added.start;
+    author.note_guards(guards);
+    own_conditions
 }
 
 /// Removes what a rejection does not record. The conditions stay, since the rejection is right only if they hold.

@@ -5,7 +5,7 @@
 //!
 //! The same effect records the journal's *secret*, a random key for ids and hashes that callers must not be able to
 //! compute. So no crash can leave the version active without it. It also [marks](former_keys::mark) from where on
-//! keys have their present owners, so a journal that lacks only this mark gets the effect too.
+//! keys have their present owners. An old journal keeps the secret and the mark that it has.
 
 use std::time::Duration;
 
@@ -41,9 +41,7 @@ pub(super) async fn raise(
         // Read before the version, so that the wait below cannot miss the effect.
         let next_offset = journal.applied().get().next();
         let active = journal.engine().active;
-        if active >= OLDEST_WRITTEN_ENGINE_VERSION
-            && former_keys::marked_at(journal).await?.is_some()
-        {
+        if active >= OLDEST_WRITTEN_ENGINE_VERSION {
             return Ok(());
         }
         if let Some(fault) = journal.failure() {
@@ -72,7 +70,7 @@ pub(super) async fn raise(
     }
 }
 
-/// Makes one attempt to commit the effect. It does not count if another leader has recorded it meanwhile.
+/// Makes one attempt to commit the effect. It changes nothing if another leader has recorded it meanwhile.
 async fn commit(
     node: &NodeContext,
     secrets: &Secrets,
@@ -82,7 +80,9 @@ async fn commit(
     let engine = node.journal.engine();
     let is_new = is_new(&*node.journal).await;
     let mut writes = secrets.writes().await?;
-    writes.append(former_keys::mark(is_new));
+    if former_keys::marked_at(&*node.journal).await?.is_none() {
+        writes.append(former_keys::mark(is_new));
+    }
     // A new journal of a single node has no build to roll back to, and no member to wait for.
     let to = if is_new && node.peers.is_none() {
         engine.supported
@@ -95,12 +95,11 @@ async fn commit(
     effect.at = Timestamp::from_millis(node.host.wall_ms());
     effect.records = writes.records;
     effect.conditions = writes.conditions;
-    let raises = engine.active < OLDEST_WRITTEN_ENGINE_VERSION;
-    effect.directive = raises.then_some(Directive::RaiseEngine { to });
+    effect.directive = Some(Directive::RaiseEngine { to });
 
     let committed = node.deadlines.by(until, node.journal.commit(effect)).await;
     let committed = committed.map_err(|_| in_doubt("the journal did not answer in time"))??;
-    if raises && !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
+    if !is_new && matches!(committed.verdict, Verdict::Counted { .. }) {
         tracing::info!(
             from = engine.active,
             to,

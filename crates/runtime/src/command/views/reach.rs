@@ -1,23 +1,18 @@
 //! Works out which views each service can reach, while the node is built.
 //!
-//! A service reaches its own views, and the views of every service that it can ask through a client. The service's
-//! *guard* covers all these views: `Tx::require` conflicts if any of them had not yet folded an event with the required
-//! tag. For example, if `Orders` queries `Stock`, the guard of `Orders` also covers the views of `Stock`. A service
-//! that has a `NodeHandle` can send any message, so its guard covers all views.
+//! A service reaches its own views, and those of every service that it can ask through a client. With a `NodeHandle` it
+//! reaches all views. No read of a spawned task is noted, so `tx.require` assumes that such a task has read the slowest
+//! of these views.
 
 use std::any::TypeId;
 use std::collections::HashMap;
 use std::mem::take;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use catga_core::ViewSet;
 use catga_journal::Watermark;
 
 use super::Views;
-use super::all_views::{AllViews, Completeness, Gaps, TableGaps, TagSource, bit};
-use super::guard::GuardedViews;
-use super::tags::DeclaredTags;
 
 /// Collects the views and the clients of each service.
 ///
@@ -25,11 +20,6 @@ use super::tags::DeclaredTags;
 /// the last service it calls [`link`](Self::link).
 #[derive(Debug, Default)]
 pub(crate) struct ViewReach {
-    /// The views that have been added so far.
-    added: AllViews,
-    /// Shared with the guard of each service. `link` fills it from `added`.
-    all: Arc<OnceLock<AllViews>>,
-    /// The services that are already built.
     services: Vec<BuiltService>,
     /// The views of the service under construction.
     own: Vec<Arc<Watermark>>,
@@ -39,51 +29,17 @@ pub(crate) struct ViewReach {
     asks_anything: AtomicBool,
 }
 
-/// A service whose guard `link` may still extend.
 #[derive(Debug)]
 struct BuiltService {
-    guarded: Arc<GuardedViews>,
-    /// The messages that the clients of the service can send.
+    views: Views,
     asks: Vec<TypeId>,
+    asks_anything: bool,
 }
 
 impl ViewReach {
-    /// Gives a view to the service under construction. Returns the view's bit, which each read of the view must add to
-    /// the set of views that the handler has read.
-    pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) -> ViewSet {
-        index_or_push(&mut self.own, folded);
-        let number = index_or_push(&mut self.added.numbered, folded);
-        ViewSet(bit(number))
-    }
-
-    /// As [`add_view`](Self::add_view), for a table.
-    pub(crate) fn add_table(&mut self, folded: &Arc<Watermark>, gaps: Arc<dyn Gaps>) -> ViewSet {
-        let table = self.add_view(folded);
-        self.added.tables.push(TableGaps { table, gaps });
-        table
-    }
-
-    /// Notes that a service of the node reads a deferred table: a table that commands do not wait for.
-    pub(crate) fn add_deferred_table(&mut self) {
-        self.added.has_deferred_table = true;
-    }
-
-    /// Notes that `view` stands for the `States` of the aggregate `category`. As with a deferred table, commands do not
-    /// wait for that view.
-    pub(crate) fn add_states(&mut self, view: ViewSet, category: &'static str) {
-        self.added.states.push((view, category));
-        self.add_deferred_table();
-    }
-
-    /// Notes how to tell that `view` is incomplete: `lacks` is set once the view is known to lack events that the
-    /// journal has forgotten.
-    pub(crate) fn add_completeness(&mut self, view: ViewSet, lacks: Arc<OnceLock<String>>) {
-        self.added.completeness.push(Completeness { view, lacks });
-    }
-
-    /// Notes the tags of a `view`. Without a view, they are the tags of an aggregate.
-    pub(crate) fn add_tags(&mut self, view: Option<ViewSet>, tags: DeclaredTags) {
-        self.added.tags.push(TagSource { view, tags });
+    /// Makes the commands of the service under construction wait for the view that has folded up to `folded`.
+    pub(crate) fn add_view(&mut self, folded: &Arc<Watermark>) {
+        add_once(&mut self.own, folded);
     }
 
     /// Notes that the service under construction can send `messages`.
@@ -98,48 +54,50 @@ impl ViewReach {
 
     /// Completes the service under construction, and returns its views. Later calls describe the next service.
     pub(crate) fn take_views(&mut self) -> Views {
-        let own = take(&mut self.own);
-        let asks_anything = take(self.asks_anything.get_mut());
-        let covered = if asks_anything {
-            // All bits that stand for views.
-            !ViewSet::STOPPED.0
-        } else {
-            let numbered = &mut self.added.numbered;
-            own.iter().fold(0, |set, folded| set | bit(index_or_push(numbered, folded)))
-        };
-
-        let guarded = Arc::new(GuardedViews { covered: covered.into(), all: self.all.clone() });
-        self.services.push(BuiltService { guarded: guarded.clone(), asks: take(&mut self.asks) });
-        Views { own: own.into(), guarded }
+        let views = Views::new(take(&mut self.own));
+        self.services.push(BuiltService {
+            views: views.clone(),
+            asks: take(&mut self.asks),
+            asks_anything: take(self.asks_anything.get_mut()),
+        });
+        views
     }
 
-    /// Extends the guard of each service by the views of the services that it can ask, once all services are built.
-    ///
-    /// `by_message` maps each message type to the views of the service that handles it.
+    /// Tells each service which views it can reach. `by_message` has the views of the service of each message.
     pub(crate) fn link(&self, by_message: &HashMap<TypeId, Views>) {
-        let _ = self.all.set(self.added.clone());
-
-        // An asked service may in turn ask others, so the passes repeat until no guard grows.
-        let mut has_grown = true;
-        while has_grown {
-            has_grown = false;
-            for BuiltService { guarded, asks } in &self.services {
-                for asked in asks.iter().filter_map(|message| by_message.get(message)) {
-                    let of_asked = asked.guarded.covered.load(Ordering::Relaxed);
-                    let before = guarded.covered.fetch_or(of_asked, Ordering::Relaxed);
-                    has_grown |= of_asked & !before != 0;
+        for (first, service) in self.services.iter().enumerate() {
+            let mut reachable = Vec::new();
+            let mut is_reached = vec![false; self.services.len()];
+            is_reached[first] = true;
+            let mut unvisited = vec![service];
+            while let Some(asking) = unvisited.pop() {
+                for folded in &*asking.views.own {
+                    add_once(&mut reachable, folded);
+                }
+                for (other, is_reached) in self.services.iter().zip(&mut is_reached) {
+                    if !*is_reached && asking.can_ask(other, by_message) {
+                        *is_reached = true;
+                        unvisited.push(other);
+                    }
                 }
             }
+            service.views.reachable.get_or_init(|| reachable);
         }
     }
 }
 
-/// Returns the index of `folded` in `list`, after adding it if it is missing.
-fn index_or_push(list: &mut Vec<Arc<Watermark>>, folded: &Arc<Watermark>) -> usize {
-    list.iter().position(|known| Arc::ptr_eq(known, folded)).unwrap_or_else(|| {
-        list.push(folded.clone());
-        list.len() - 1
-    })
+impl BuiltService {
+    fn can_ask(&self, other: &Self, by_message: &HashMap<TypeId, Views>) -> bool {
+        let mut asked = self.asks.iter().filter_map(|message| by_message.get(message));
+        self.asks_anything
+            || asked.any(|views| Arc::ptr_eq(&views.reachable, &other.views.reachable))
+    }
+}
+
+fn add_once(list: &mut Vec<Arc<Watermark>>, folded: &Arc<Watermark>) {
+    if !list.iter().any(|known| Arc::ptr_eq(known, folded)) {
+        list.push(Arc::clone(folded));
+    }
 }
 
 #[cfg(test)]
@@ -149,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guard_covers_services_that_are_asked_indirectly_and_no_quarantined_view() {
+    fn a_service_reaches_those_that_it_asks_indirectly_and_no_quarantined_view() {
         let view_at = |offset| Arc::new(Watermark::new(Offset(offset)));
         let far_view = view_at(3);
         let unrelated_view = view_at(1);
@@ -172,11 +130,10 @@ mod tests {
         let far = service(Some(&far_view), None);
         reach.link(&HashMap::from([(near_query, near), (far_query, far)]));
 
-        let guard_offset = || asking.guarded.begin(Offset(9)).offset;
-        assert_eq!(guard_offset(), Offset(3));
+        assert_eq!(asking.slowest(Offset(9)), Offset(3));
         far_view.close();
-        assert_eq!(guard_offset(), Offset(7));
+        assert_eq!(asking.slowest(Offset(9)), Offset(7));
         own_view.close();
-        assert_eq!(guard_offset(), Offset(9));
+        assert_eq!(asking.slowest(Offset(9)), Offset(9));
     }
 }

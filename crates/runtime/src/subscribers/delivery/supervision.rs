@@ -6,6 +6,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_telemetry::SpanKind;
 
+use super::run::Rerun;
 use super::target::DeliveryError;
 use crate::base::error_texts::without_middle;
 use crate::base::retry_hints::text::TIMED_OUT;
@@ -35,8 +36,7 @@ impl Subscription {
         // Wait until the views that the subscriber reads have folded this event.
         let offset = event.meta.position.offset;
         if !self.views.are_at(offset) {
-            let has_tags = false;
-            Box::pin(self.catch_up(commands, work, offset, has_tags)).await?;
+            Box::pin(self.catch_up(commands, work, offset, &Rerun::default())).await?;
         }
 
         if self.is_paused_by_operator(commands) {
@@ -84,20 +84,22 @@ impl Subscription {
     /// Waits until the views of the subscriber's service have folded the effects up to `wanted`. Fails after
     /// `limits.visible_wait`.
     ///
-    /// `has_tags` is true if the previous run called `tx.require(tag)` and then conflicted. The wait then also includes
-    /// the *guarded* views: all views that such a condition protects, including those of other services.
+    /// After a conflict, the wait also includes the views of other services that the previous run may have read.
     pub(super) async fn catch_up(
         &self,
         commands: &Commands,
         work: &Work,
         wanted: Offset,
-        has_tags: bool,
+        rerun: &Rerun,
     ) -> Result<(), DeliveryError> {
         let reached = async {
             commands.node.journal.applied().reach(wanted).await;
             self.views.reach(wanted).await;
-            if has_tags {
-                self.views.guarded.reach(wanted).await;
+            if rerun.had_tags {
+                self.views.reach_for_tags(wanted).await;
+            }
+            if let Some(guards) = &rerun.guards {
+                guards.views.reach(wanted).await;
             }
         };
 
@@ -105,8 +107,8 @@ impl Subscription {
         commands.node.deadlines.by(until, reached).await.map_err(|_| {
             let message = format!("the views of its service did not reach offset {wanted} in time");
             let error = WorkError::from(Fault::new(FaultCode::PositionNotReached, message));
-            if has_tags {
-                // Only this rerun needs the guarded views. Fail the event, so that it can be set aside and other events
+            if rerun.had_tags || rerun.guards.is_some() {
+                // Only this rerun needs those other views. Fail the event, so that it can be set aside and other events
                 // can go on.
                 DeliveryError::Failed(error)
             } else {

@@ -12,10 +12,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Offset, Position, StreamName, Tag, Timestamp};
+use catga_core::{Offset, Position, StreamName, Timestamp};
 use prost::Message;
 
-use super::held_effect::{HeldEffect, tag_hash};
+use super::held_effect::HeldEffect;
 use crate::base::dead_letter::DeadLetter;
 use crate::{Finding, FindingCode};
 
@@ -24,18 +24,13 @@ use crate::{Finding, FindingCode};
 pub(super) struct DeadLetters {
     /// The offset at which the list last changed.
     pub(super) changed_at: u64,
-    /// The offset at which the base was last rewritten. No effect has left the list since then.
-    pub(super) base_changed_at: u64,
     /// How many of `effects` are in the base. The others are in the tail.
     base_len: usize,
     /// The entries of the list, oldest first. The fields below summarize them.
     effects: Vec<HeldEffect>,
     streams: BTreeSet<String>,
-    tag_hashes: BTreeSet<u64>,
     /// The number of dead letters.
     failed: usize,
-    /// True if a held effect may have a tag that is not in `tag_hashes`.
-    pub(super) has_unknown_tags: bool,
     /// True if there may be parked effects that are not in `effects`.
     pub(super) has_unlisted: bool,
     /// A retry or a discard may release more parked effects than fit into one transaction. This is true until the last
@@ -98,7 +93,6 @@ impl DeadLetters {
     pub(super) fn join(base: StoredPart, tail: StoredPart) -> Self {
         let mut joined = Self {
             changed_at: base.changed_at.max(tail.changed_at),
-            base_changed_at: base.changed_at,
             base_len: base.effects.len(),
             ..Self::default()
         };
@@ -133,7 +127,6 @@ impl DeadLetters {
 
         self.changed_at = change.at;
         if rewritten == PartKind::Base {
-            self.base_changed_at = change.at;
             self.base_len = self.effects.len();
         }
     }
@@ -154,9 +147,7 @@ impl DeadLetters {
     /// Appends `effect`, which must be newer than all listed effects.
     pub(super) fn push(&mut self, effect: HeldEffect) {
         self.streams.extend(effect.streams.iter().cloned());
-        self.tag_hashes.extend(&effect.tags);
         self.failed += usize::from(effect.failure.is_some());
-        self.has_unknown_tags |= !effect.has_tags;
         self.has_unlisted |= effect.precedes_unlisted;
         self.is_unparking |= effect.resumes_unparking;
         self.effects.push(effect);
@@ -176,15 +167,6 @@ impl DeadLetters {
     /// True if a held effect is on `stream`, so that later effects on the stream must be parked.
     pub(super) fn has_stream(&self, stream: &str) -> bool {
         self.streams.contains(stream)
-    }
-
-    /// True if a listed effect has an event with `tag`.
-    pub(super) fn has_tag(&self, tag: &Tag) -> bool {
-        self.has_tag_hash(tag_hash(tag))
-    }
-
-    pub(super) fn has_tag_hash(&self, hash: u64) -> bool {
-        self.tag_hashes.contains(&hash)
     }
 
     /// The offset just before the first held effect, up to which the rows are complete. `None` if no effect is held.

@@ -23,15 +23,15 @@ async fn check(path: &Path) {
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&path.join("data"), dir.path());
     let node = start(dir.path()).await;
-    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 2)]));
+    assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 2)]));
     assert!(node.health().findings.iter().all(|it| it.code != "view-unproven"));
     let [letter] = &node.dead_letters("sales").await.expect("listed")[..] else {
         panic!("not one")
     };
     let failed_at = std::fs::read_to_string(path.join("failed-at.txt")).expect("a time");
     assert_eq!((letter.at.to_string(), letter.parked), (failed_at, 1), "it is not rebuilt");
-    node.send(SellFirst { sku: "tea".into() }).await.expect_err("a dead letter has its tag");
-    node.send(SellFirst { sku: "rice".into() }).await.expect("none has this tag");
+    node.send(SellFirst { sku: "tea".into() }).await.expect_err("the table lacks its row");
+    sell(&node, "rice", &[1]).await;
     node.shutdown().await;
 }
 
