@@ -58,17 +58,16 @@ impl Tx {
         !self.shared.staged().indexed.is_empty()
     }
 
-    /// Fails the transaction if a fold or an index method panics for a state that it leaves. `source` reads the streams
-    /// that it has not loaded.
+    /// Returns a fault if a fold or an index method panics for a state that the transaction leaves. `source` reads the
+    /// streams that it has not loaded.
     #[doc(hidden)]
-    pub async fn check_indexes(&self, source: &dyn Source) {
-        let indexed = std::mem::take(&mut self.shared.staged().indexed);
-        for (stream, IndexCheck(run)) in indexed {
+    pub async fn check_indexes(&self, source: &dyn Source) -> Result<(), Fault> {
+        let indexed = self.shared.staged().indexed.clone();
+        for (stream, check) in indexed {
             let Some(trial) = self.trial_of(stream) else { continue };
-            if let Err(fault) = run(source, trial).await {
-                return self.shared.staged().fail(fault);
-            }
+            (check.0)(source, trial).await?;
         }
+        Ok(())
     }
 
     /// As [`check_indexes`](Self::check_indexes), for `events` of one stream that are recorded without a handler. The

@@ -193,8 +193,10 @@ impl Staged {
         }
     }
 
+    /// Makes the transaction fail with `fault`, unless it has an earlier one; also called by the runtime.
+    #[doc(hidden)]
     #[cold]
-    pub(super) fn fail(&mut self, fault: Fault) {
+    pub fn fail(&mut self, fault: Fault) {
         self.error.get_or_insert(fault);
     }
 }

@@ -151,8 +151,10 @@ impl Given {
         answer: Answer<R, E>,
         tx: Tx,
     ) -> Then<R, E> {
-        if answer.is_ok() {
-            tx.check_indexes(&self.past).await;
+        if answer.is_ok()
+            && let Err(fault) = tx.check_indexes(&self.past).await
+        {
+            tx.with_staged(|staged| staged.fail(fault));
         }
         let tenant = tx.context().tenant.clone();
         let (answer, staged) = self.settle(name, answer, tx);

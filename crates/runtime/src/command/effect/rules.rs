@@ -26,15 +26,28 @@ pub(super) async fn check_begun_in_time(
 /// Runs the index methods of the aggregates that `tx` changes, which may have to read a stream. A panic becomes the
 /// fault of `tx`.
 pub(super) async fn check_indexes_in_time(run: &HandlerRun<'_>, tx: &Tx) -> Result<(), Fault> {
+    let node = &*run.commands.node;
     // The source of `tx` would wait for the commands that queue at the stream.
-    let check = tx.check_indexes(&*run.commands.streams);
-    match run.until {
-        Some(until) => {
-            run.commands.node.deadlines.by(until, check).await.map_err(|_| too_late())?
+    let streams = &*run.commands.streams;
+    let check = async {
+        if tx.check_indexes(streams).await.is_ok() {
+            return Ok(());
         }
+        // This node may lack an event that the appended ones rely on.
+        node.confirmed_head(node.limits.deadline).await?;
+        if let Err(fault) = tx.check_indexes(streams).await {
+            if node.has_tenants() {
+                // The panic may quote a state that has just arrived, and that belongs to another tenant.
+                streams.tenants.admit_writes(tx).await?;
+            }
+            tx.with_staged(|staged| staged.fail(fault));
+        }
+        Ok::<(), Fault>(())
+    };
+    match run.until {
+        Some(until) => node.deadlines.by(until, check).await.map_err(|_| too_late())?,
         None => check.await,
     }
-    Ok(())
 }
 
 /// Gives the named sends of `tx` their stored names. For each waiting send that they replace, finds the event or
