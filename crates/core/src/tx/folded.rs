@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::source::RecordedAggregate;
-use super::staged::Staged;
-use super::{AggregateState, Loaded, TxState, push, unreadable};
+use super::staged::{Staged, StagedState};
+use super::{Loaded, TxState, push, unreadable};
 use crate::{Aggregate, Fault, StreamName};
 
 /// An aggregate at a version of its stream, which may include staged events.
@@ -40,10 +40,9 @@ impl Staged {
             return Err(Fault::stream_ended(stream));
         }
         let known = self.streams.entry(stream);
-        let kept =
-            known.state.take().and_then(|AggregateState { state, version, bytes, .. }| {
-                Some(Folded { state: Some(state.downcast().ok()?), version, bytes })
-            });
+        let kept = known.state.take().and_then(|StagedState { state, version, bytes }| {
+            Some(Folded { state: Some(state.downcast().ok()?), version, bytes })
+        });
         Ok(kept.or((known.base == Some(0)).then_some(Folded::ABSENT)))
     }
 
@@ -66,7 +65,7 @@ impl Staged {
     /// Marks `stream` as opened, and keeps `folded` for its next load.
     pub(super) fn keep<A: Aggregate>(&mut self, stream: &StreamName, folded: &Folded<A>) {
         let Folded { version, bytes, .. } = *folded;
-        let erased = |state: Arc<A>| AggregateState { state, version, bytes, undecided: None };
+        let erased = |state: Arc<A>| StagedState { state, version, bytes };
         let known = self.streams.entry(stream);
         known.state = folded.state.clone().map(erased);
         known.is_state_final = !A::USES_META;

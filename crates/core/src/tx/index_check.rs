@@ -10,7 +10,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::source::{Reading, RecordedAggregate};
-use super::{AggregateState, Source, Staged, Tx, push};
+use super::staged::StagedState;
+use super::{Source, Staged, Tx, push};
 use crate::{
     Aggregate, CatchPanic, Fault, FaultCode, NewEvent, RecordedEvent, StreamName, panic_message,
 };
@@ -36,7 +37,7 @@ struct Trial {
 enum Start {
     /// The events begin the stream.
     Absent,
-    Known(AggregateState),
+    Known(StagedState),
     /// The state must be read.
     Recorded,
 }

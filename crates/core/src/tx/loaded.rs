@@ -3,8 +3,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use super::folded::Folded;
-use super::staged::ExpectedStream;
-use super::{AggregateState, TxState, new_event, unreadable};
+use super::staged::{ExpectedStream, StagedState};
+use super::{TxState, new_event, unreadable};
 use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
@@ -107,7 +107,7 @@ impl<A: Aggregate> Loaded<A> {
         if known.is_opened {
             let Self { version, bytes, .. } = *self;
             let state = self.state.clone();
-            known.state = Some(AggregateState { state, version, bytes, undecided: None });
+            known.state = Some(StagedState { state, version, bytes });
             known.is_state_final = !A::USES_META;
         }
     }

@@ -55,11 +55,19 @@ pub(super) struct StagedStream {
     /// True if it is in [`Staged::indexed`].
     pub(super) is_indexed: bool,
     /// The newest state that was folded, if the stream is opened.
-    pub(super) state: Option<AggregateState>,
+    pub(super) state: Option<StagedState>,
     /// An earlier state, which stands in for repeated loads while they fold.
     stand_in: Option<Arc<dyn Any + Send + Sync>>,
     /// False if `state` depends on positions, which the staged events lack.
     pub(super) is_state_final: bool,
+}
+
+/// An [`AggregateState`] without its large attempt, so that a transaction stays a small allocation.
+#[derive(Clone, Debug)]
+pub(super) struct StagedState {
+    pub(super) state: Arc<dyn Any + Send + Sync>,
+    pub(super) version: u64,
+    pub(super) bytes: usize,
 }
 
 /// The condition that an event adds to a stream without one.
@@ -180,11 +188,12 @@ impl Staged {
     pub(super) fn collect_states(&mut self) {
         let Self { streams, states, .. } = self;
         streams.for_each(|name, stream| {
-            if let Some(state) = stream.state.take()
+            if let Some(StagedState { state, version, bytes }) = stream.state.take()
                 && stream.is_state_final
                 && stream.count > 0
-                && state.version == stream.version()
+                && version == stream.version()
             {
+                let state = AggregateState { state, version, bytes, undecided: None };
                 push(states, (name.clone(), state));
             }
         });

@@ -23,12 +23,7 @@ impl Commands {
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
         self.streams.note_appended(EventIdentity::of::<E>());
         let (event, _) = new_event(event)?;
-        if let Some(check) = E::INDEX_CHECK {
-            let context = Context::current();
-            let now = Timestamp::from_millis(self.node.host.wall_ms());
-            self.check_indexes(std::slice::from_ref(&event), check, &context, now).await?;
-        }
-        self.append_encoded(event, E::NAME, E::place_in_stream()).await
+        self.append_encoded(event, E::NAME, E::place_in_stream(), E::INDEX_CHECK).await
     }
 
     /// Fails if a fold or an index method would panic after `events`, which have one stream and the time `at`.
@@ -67,11 +62,17 @@ impl Commands {
         event: NewEvent,
         name: &'static str,
         place: Option<StreamPlace>,
+        index_check: Option<IndexCheck>,
     ) -> BoxFuture<'_, Result<(), Fault>> {
         Box::pin(async move {
             self.gate.admit_published(&event).await?;
             let stream = event.stream.clone();
             let place = place.ok_or_else(|| Fault::not_folded(&stream, name))?;
+            if let Some(check) = index_check {
+                let context = Context::current();
+                let now = Timestamp::from_millis(self.node.host.wall_ms());
+                self.check_indexes(std::slice::from_ref(&event), check, &context, now).await?;
+            }
 
             if place == StreamPlace::First {
                 // The event creates the aggregate, so its stream must not exist yet.
