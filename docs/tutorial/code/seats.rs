@@ -19,7 +19,7 @@ pub struct SeatReleased {
 }
 
 /// The state of one seat.
-#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Seat {
     pub name: String,
     /// The customer who has the seat, or `None` if it is free.

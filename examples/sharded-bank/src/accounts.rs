@@ -86,7 +86,7 @@ impl Account {
 }
 
 /// The cents of each account, by its number. The queries read this projection.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Balances(BTreeMap<u32, i64>);
 
 #[projection(name = "account.balances", version = 1)]

@@ -96,7 +96,7 @@ impl Order {
     }
 }
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct OrderBook {
     orders: HashMap<OrderId, Order>,
 }

@@ -185,6 +185,8 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     }
 }
 
+/// True if the ends of the range are a `Timestamp`. The description of a key is the same for a reference to it, and
+/// begins with `-` if its order is reversed.
 fn has_times<R: IndexRange>(_range: &R) -> bool {
     let mut description = String::new();
     R::Key::describe(&mut description);

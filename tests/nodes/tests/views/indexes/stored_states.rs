@@ -135,7 +135,7 @@ struct Unordered {
 #[aggregate(name = "unordered", snapshots)]
 impl Unordered {}
 
-/// The state of the README.
+/// It has no `Debug`, but its fields leave no room for one that serde skips.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Account {
     name: String,
