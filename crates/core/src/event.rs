@@ -119,7 +119,6 @@ impl EventMeta {
 /// use catga::{FoldError, RecordedEvent};
 ///
 /// fn deposited_cents(event: &RecordedEvent) -> Result<u64, FoldError> {
-///     // `decode` does not compare the name.
 ///     if event.is::<Deposited>() { Ok(event.decode::<Deposited>()?.cents) } else { Ok(0) }
 /// }
 /// ```
@@ -174,7 +173,8 @@ impl RecordedEvent {
     /// Decodes the event and upcasts it to the current schema.
     ///
     /// # Errors
-    /// When the payload cannot be decoded, or has a newer schema version.
+    /// When the event has [another name](Self::has_name_of), a newer schema version, or a payload that cannot be
+    /// decoded.
     pub fn decode<E: Event>(&self) -> Result<E, FoldError> {
         crate::Decryption::allow_stored_in(|| self.decode_any_schema())
     }
@@ -189,6 +189,9 @@ impl RecordedEvent {
             && let Ok(event) = read(&self.payload)
         {
             return Ok(event);
+        }
+        if *self.name != *E::NAME {
+            return Err(FoldError::other_name(self, E::NAME));
         }
         if self.schema > E::VERSION {
             let reason = DecodeError::new(format_args!(
@@ -238,6 +241,14 @@ impl FoldError {
             location: location(meta),
             reason: "it can only be the first event of its stream".to_owned(),
         }
+    }
+
+    #[cold]
+    fn other_name(event: &RecordedEvent, wanted: &str) -> Self {
+        let reason = format!(
+            "it is no `{wanted}`; test `event.is::<E>()` first, or declare its name and version with `past = …`"
+        );
+        Self::at(event, reason)
     }
 
     fn at(event: &RecordedEvent, reason: impl fmt::Display) -> Self {

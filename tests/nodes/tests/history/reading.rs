@@ -438,3 +438,12 @@ fn a_node_that_is_behind_skips_nothing_of_a_backward_page() {
         assert_eq!(count, Some(2));
     });
 }
+
+#[tokio::test]
+async fn an_event_does_not_decode_as_another_one_with_fitting_fields() {
+    let node = in_memory().await;
+    deposit(&node, "a", &[7]).await;
+    let found = read(node.events().of::<Deposited>(), 10).await;
+    let Err(error) = found[0].decode::<Closed>() else { panic!("a deposit closes the account") };
+    assert!(error.reason().contains("event.is::<E>()"), "{error}");
+}
