@@ -11,7 +11,6 @@ mod saga;
 mod stream_check;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -71,8 +70,8 @@ pub(crate) struct Endpoint {
     /// The number of parameters in the route's own path.
     path_params: usize,
     ignores_unknown_fields: bool,
-    /// True while requests with a body are searched for fields in another spelling. A warning ends the search.
-    checks_spelling: AtomicBool,
+    /// True if a request with a body is refused for a field in another spelling.
+    checks_spelling: bool,
     body_wait: Duration,
     principal: Option<PrincipalReader>,
     errors: ErrorStyle,
@@ -154,7 +153,7 @@ impl Endpoint {
             required: operation.required(),
             path_params: operation.path_params().len(),
             ignores_unknown_fields: operation.ignores_unknown_fields,
-            checks_spelling: (operation.has_body && !operation.ignores_unknown_fields).into(),
+            checks_spelling: operation.has_body && !operation.ignores_unknown_fields,
             body_wait: settings.body_wait,
             principal: policy.principal(settings.principal.as_ref()),
             errors: settings.errors.clone(),

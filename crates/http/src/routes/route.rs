@@ -279,11 +279,11 @@ impl<M: catga_core::Request> Route<M> {
     /// The body still cannot set a field that the path or the credential fills. A nested type with
     /// `#[serde(deny_unknown_fields)]` stays strict; on the command itself, that attribute is an error at the start.
     ///
-    /// The route checks no spellings, so a query ignores `customerId` although it has a field `customer_id`.
+    /// The route checks no spellings, so it ignores `customerId` although the message has a field `customer_id`.
     ///
     /// Even without this option, serde silently drops the unknown fields of a type with `flatten`, `tag` or `untagged`,
-    /// and the route only logs one warning if a command drops another spelling of a field. To refuse such fields, give
-    /// the type `#[serde(deny_unknown_fields)]` where serde allows it.
+    /// and the route refuses only those that are another spelling of a field. To refuse all of them, give the type
+    /// `#[serde(deny_unknown_fields)]` where serde allows it.
     ///
     /// ```
     /// # use catga_http::{Route, post};

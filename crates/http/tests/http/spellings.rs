@@ -1,11 +1,10 @@
-//! A name that differs from a field only in case and separators: a query refuses it, and a command warns.
+//! A name that differs from a field only in case and separators: a route refuses it.
 
 use catga::prelude::*;
 use catga_http::{Page, Routes, get, post, post_query};
 use utoipa::ToSchema;
 
 use crate::app::TestApp;
-use crate::logging::Lines;
 use crate::order_routes::Order;
 use crate::reads::STREAM;
 
@@ -77,6 +76,7 @@ async fn start() -> TestApp {
         .route("/page", get::<FindPage>())
         .route("/search", post_query::<FindPage>().operation("Search"))
         .route("/open", post::<Watch>().ignore_unknown_fields())
+        .route("/watches", post::<Watch>().operation("WatchStrictly"))
         .route("/flat", post::<WatchFlat>())
         .events::<Order>("/orders/{orderId}");
     TestApp::new(Catga::builder().service(|_| Hotel).start().await.expect("it starts"), routes)
@@ -121,9 +121,8 @@ async fn a_query_refuses_another_spelling_in_its_body() {
 }
 
 #[tokio::test]
-async fn a_command_warns_once_of_another_spelling_unless_its_route_ignores_unknown_fields() {
-    let log = Lines::new(tracing::Level::WARN, "catga_http::routes");
-    let _guard = log.capture();
+async fn a_command_refuses_another_spelling_unless_its_route_ignores_unknown_fields() {
+    let app = start().await;
     for (query, body, meant) in [
         ("", r#" {"dryRun":true}"#, Some("dry_run")),
         ("?dryRun=true", "{}", Some("dry_run")),
@@ -133,22 +132,11 @@ async fn a_command_warns_once_of_another_spelling_unless_its_route_ignores_unkno
         ("", r#"{"dry_run":true,"dryRun":1}"#, None),
         ("", r#"{"labels":{"dryRun":true},"other":{"dryRun":true},"minBeds":1}"#, None),
     ] {
-        let app = start().await;
-        for path in ["/open", "/flat", "/flat"] {
-            check(&app, &format!("POST {path}{query}"), body, None).await;
-        }
-        let lines = log.take();
-        assert_eq!(lines.len(), usize::from(meant.is_some()), "{body}: {lines:?}");
-        assert!(meant.is_none_or(|field| lines[0].contains(field)), "{lines:?}");
+        check(&app, &format!("POST /open{query}"), body, None).await;
+        check(&app, &format!("POST /flat{query}"), body, meant).await;
     }
-}
-
-#[tokio::test]
-async fn the_warning_has_the_given_name() {
-    let log = Lines::new(tracing::Level::WARN, "catga_http::routes");
-    let _guard = log.capture();
-    check(&start().await, "POST /flat", r#"{"dryRun":true}"#, None).await;
-    assert!(log.take().concat().contains(r#"field="dryRun""#));
+    check(&app, "POST /watches?dryRun=true", "{}", Some("dry_run")).await;
+    check(&app, "POST /watches?utm_source=a", "{}", None).await;
 }
 
 #[tokio::test]

@@ -1,7 +1,5 @@
 //! Reads the message of a request from its path, its query string or body, and its credential.
 
-use std::sync::atomic::Ordering;
-
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::request::Parts;
 
@@ -75,11 +73,11 @@ impl Endpoint {
             }
             return Err(CallError::Invalid(invalid));
         }
-        if self.checks_spelling.load(Ordering::Relaxed)
+        if self.checks_spelling
             && let Some(misspelt) =
                 misspelt.or_else(|| message::misspelt_field(draft, body, &params))
         {
-            self.report_spelling(misspelt)?;
+            return Err(CallError::Invalid(vec![misspelt]));
         }
         let token_field = token.map(|(name, _)| name);
         for name in empty.into_iter().chain(token_field) {
@@ -114,24 +112,6 @@ impl Endpoint {
         };
         params.ignores_unknown_fields = self.ignores_unknown_fields;
         params
-    }
-
-    /// Refuses a query, which would reply without one of its filters. A command only warns: its sender may be a
-    /// webhook, whose `createdAt` is not meant as the command's `created_at`.
-    #[cold]
-    fn report_spelling(&self, misspelt: Invalid) -> Result<(), CallError> {
-        if !self.is_command {
-            return Err(CallError::Invalid(vec![misspelt]));
-        }
-        if self.checks_spelling.swap(false, Ordering::Relaxed) {
-            tracing::warn!(
-                command = self.name,
-                field = misspelt.field.as_deref(),
-                detail = misspelt.detail,
-                "ignoring a field in another spelling; correct the client, or add `.ignore_unknown_fields()` to the route"
-            );
-        }
-        Ok(())
     }
 }
 
