@@ -19,8 +19,7 @@ use crate::{Kafka, client};
 
 /// A topic, from [`Kafka::topic`].
 ///
-/// After a timeout or a failover, an outbox publishes an event again with the same id. So give an inbox of such a topic
-/// `Inbox::deduplicate`.
+/// After a timeout or a failover, an outbox publishes an event again with the same id. An inbox skips that message.
 ///
 /// An inbox reads gzip, snappy, lz4 and zstd. A damaged batch stops its partition, and so does zstd that expands beyond
 /// 100 MB. The node's health then names the offset, and [`skip_to`](Self::skip_to) skips the batch.

@@ -3,7 +3,8 @@
 //!
 //! A broker may deliver a message twice, but its command must take effect once. So the effect of the command also
 //! records that the message is done. For a topic it stores the next offset of the partition. For a queue or a table it
-//! stores the id of the message as an idempotency key, and the message is acknowledged only afterwards.
+//! stores the id of the message as an idempotency key, and the message is acknowledged only afterwards. A producer
+//! may store a message twice in a topic, so the id of a topic's message is stored too, if it has one.
 //!
 //! The path of one message:
 //! - [`intake`] runs on the one node that runs the inbox (its *owner*), and starts the reader for the kind of source.
@@ -93,8 +94,10 @@ pub struct Inbox {
     /// True if a message that maps to no command is skipped, instead of becoming a dead letter.
     ignores_others: bool,
     trusts_personal: bool,
-    /// True if the id of each message is recorded as an idempotency key.
-    deduplicates: bool,
+    /// True if messages are known by their ids: each needs one, and the ids of its sends derive from it. Otherwise they
+    /// are known by their offsets, and an id only reveals a message that was published twice.
+    relies_on_ids: bool,
+    ignores_ids: bool,
     allows_missing_ids: bool,
     /// How long the journal remembers the id of a message; `None` for the default.
     key_retention: Option<Duration>,
@@ -131,8 +134,9 @@ impl Inbox {
             mappings: Vec::new(),
             ignores_others: false,
             trusts_personal: false,
-            // Always deduplicate a queue: it has no offsets, so only the id reveals a redelivery.
-            deduplicates: is_queue,
+            // A queue has no offsets, so only the id reveals a redelivery.
+            relies_on_ids: is_queue,
+            ignores_ids: false,
             allows_missing_ids: false,
             key_retention: None,
             principal: None,
@@ -183,16 +187,24 @@ impl Inbox {
         Self { ignores_others: true, ..self }
     }
 
-    /// Uses the id of each message of a topic as an idempotency key, as an inbox of a queue always does. A message
-    /// that was published twice then takes effect once.
+    /// Requires an id in each message of a topic, as an inbox of a queue always does. A message without one becomes a
+    /// dead letter. By default it runs, and runs again if it was published twice.
     pub fn deduplicate(self) -> Self {
-        Self { deduplicates: true, ..self }
+        Self { relies_on_ids: true, ..self }
+    }
+
+    /// Runs each message of a topic, whatever its id, and stores no idempotency keys. It suits a producer that gives
+    /// one id to different messages. A message that was published twice then takes effect twice.
+    ///
+    /// By default, a message with a known id is skipped, or becomes a dead letter if its content differs.
+    pub fn ignore_ids(self) -> Self {
+        Self { ignores_ids: true, ..self }
     }
 
     /// Remembers the id of each message for `time`: a day by default, and 30 days at most. Set it to the longest
     /// redelivery delay of the broker or the producer. It implies [`deduplicate`](Self::deduplicate).
     pub fn remembered(self, time: Duration) -> Self {
-        Self { key_retention: Some(time), deduplicates: true, ..self }
+        Self { key_retention: Some(time), relies_on_ids: true, ..self }
     }
 
     /// Makes the [key](BrokerMessage::key) of each message the key of its saga, as an inbox of the program's own
@@ -205,7 +217,7 @@ impl Inbox {
     }
 
     /// Accepts messages without an id. Such a message takes effect again if it is redelivered. By default, an inbox
-    /// that deduplicates makes such a message a dead letter.
+    /// of a queue, or with [`deduplicate`](Self::deduplicate), makes such a message a dead letter.
     pub fn allow_missing_ids(self) -> Self {
         Self { allows_missing_ids: true, ..self }
     }
@@ -305,6 +317,11 @@ impl Inbox {
         reasons.extend(self.policy.check().err());
         if let Some(retention) = self.key_retention {
             reasons.extend(check_key_retention(retention).err());
+        }
+        if self.ignores_ids && self.relies_on_ids {
+            let why =
+                "a queue, `.deduplicate()` and `.remembered(…)` need ids: remove `.ignore_ids()`";
+            reasons.push(why.to_owned());
         }
         if self.mappings.is_empty() {
             reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());

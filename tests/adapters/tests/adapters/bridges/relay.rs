@@ -34,9 +34,7 @@ impl Relay {
         let publisher = ledger().publish(outbox).start().await.expect("it starts");
         let mut takers = Vec::new();
         for (source, is_ordered) in sources {
-            let inbox = Inbox::new(IN, source)
-                .deduplicate()
-                .map(|message| Ok(Some(message.json::<Book>()?)));
+            let inbox = Inbox::new(IN, source).map(|message| Ok(Some(message.json::<Book>()?)));
             takers.push((ledger().take(inbox).start().await.expect("it starts"), is_ordered));
         }
         let relay = Self { publisher, takers };

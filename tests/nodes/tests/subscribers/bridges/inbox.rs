@@ -154,7 +154,7 @@ fn a_topic_goes_on_after_a_restart_and_needs_no_ids_and_keys() {
         let topic = broker.topic("commands");
         limits.keys = 1;
         let start = async |topic| {
-            let inbox = Inbox::new(IN, topic).command::<Book>();
+            let inbox = Inbox::new(IN, topic).command::<Book>().ignore_ids();
             let builder = ledger().host(host.clone()).limits(limits.clone()).take(inbox);
             builder.data_dir("/data").start().await.expect("it starts")
         };
@@ -175,6 +175,47 @@ fn a_topic_goes_on_after_a_restart_and_needs_no_ids_and_keys() {
 
         let node = start(MemoryBroker::new().topic("commands")).await;
         wait_until(&node, "it tells", async || is_degraded_by(&node, "it was created again")).await;
+    });
+}
+
+#[test]
+fn a_message_that_a_topic_has_twice_counts_once_also_across_a_restart() {
+    catga_testkit::run(5, async |host| {
+        let topic = MemoryBroker::new().topic("commands");
+        let start = async || {
+            let inbox = Inbox::new(IN, topic.clone()).command::<Book>();
+            let builder = ledger().host(host.clone()).take(inbox);
+            builder.data_dir("/data").start().await.expect("it starts")
+        };
+        let mut without_id = booking(2);
+        without_id.id = None;
+        for message in [booking(1), booking(1), without_id] {
+            topic.push(message);
+        }
+        let node = start().await;
+        assert_eq!(wait_until_counted(&node, 2).await, [1, 2]);
+        node.shutdown().await;
+
+        let with_known_id = message("m-1", &book("a", 3));
+        for message in [booking(1), with_known_id, booking(4)] {
+            topic.push(message);
+        }
+        let node = start().await;
+        assert_eq!(wait_until_counted(&node, 3).await, [1, 2, 4]);
+        let letters = wait_until_letters(&node, IN, 1).await;
+        assert!(letters[0].error.contains("an earlier message had its id"), "{letters:?}");
+        retry(&node, IN, &letters[0]).await;
+        assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 4, 3]);
+    });
+}
+
+#[test]
+fn an_inbox_of_a_queue_cannot_ignore_ids() {
+    catga_testkit::run(5, async |host| {
+        let inbox = Inbox::new(IN, MemoryBroker::new().queue("commands")).command::<Book>();
+        let started = ledger().host(host).take(inbox.ignore_ids()).start().await;
+        let error = started.expect_err("a redelivery would run again");
+        assert!(error.to_string().contains("remove `.ignore_ids()`"), "{error}");
     });
 }
 

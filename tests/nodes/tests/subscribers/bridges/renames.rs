@@ -34,8 +34,9 @@ pub(super) fn topic_of(name: &str, numbers: &[u64]) -> MemoryTopic {
     topic
 }
 
+/// Only the offsets keep this inbox from running a message twice.
 pub(super) fn booking(name: &'static str, numbers: &[u64]) -> Builder {
-    ledger().take(Inbox::new(name, topic_of("commands", numbers)).command::<Book>())
+    ledger().take(Inbox::new(name, topic_of("commands", numbers)).command::<Book>().ignore_ids())
 }
 
 fn drawing(name: &'static str, numbers: &[u64], fails: bool) -> Builder {

@@ -65,8 +65,8 @@ const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until so
 pub(super) struct Arrival<'a> {
     /// Reports the progress and the outages of this queue, table or partition to the supervisor.
     pub(super) work: &'a Work,
-    /// Names the message in errors, and is the same in each delivery. If the message comes from a topic and has no
-    /// idempotency key, the ids of the commands that its handler sends derive from this name.
+    /// Names the message in errors, and is the same in each delivery. If the message is known by its offset in
+    /// a topic, the ids of the commands that its handler sends derive from this name.
     pub(super) name: String,
     /// `None` unless the message comes from a topic.
     pub(super) partition: Option<PartitionFence<'a>>,
@@ -105,7 +105,7 @@ pub(super) enum MessageOutcome {
 struct PendingMessage {
     /// The command to run, or, once the message is given up, the error to record.
     command: Result<EncodedCommand, String>,
-    /// `None` if the message has no id, or the inbox does not deduplicate.
+    /// `None` if the message has no id, or the inbox ignores ids.
     key: Option<MessageKey>,
     context: Context,
     /// The text from which the ids of the command's sends derive; see `Intake::origin_of`.
@@ -261,7 +261,7 @@ impl Intake<'_> {
         let catalog = &self.handlers.catalog;
         let key = inbox.message_key(message, command.as_ref().ok(), tenant.as_deref(), catalog);
         if key.is_none() && command.is_ok() {
-            if inbox.deduplicates && !inbox.allows_missing_ids {
+            if inbox.relies_on_ids && !inbox.allows_missing_ids {
                 command = Err(NO_ID.to_owned());
             } else if arrival.is_looping {
                 command = Err(LOOPING.to_owned());
@@ -283,6 +283,7 @@ impl Intake<'_> {
     /// its sends the same ids. For a message that has neither, it is random.
     fn origin_of(&self, key: Option<&MessageKey>, arrival: &Arrival<'_>) -> String {
         let inbox = &self.target.inbox;
+        let key = key.filter(|_| inbox.relies_on_ids);
         match (key, arrival.partition) {
             (Some(key), _) => format!("{OF_MESSAGE}{}/{}", inbox.name, key.as_str()),
             (None, Some(PartitionFence { halts: 0, .. })) => {

@@ -93,7 +93,7 @@ impl Inbox {
         self.stream().to_string()
     }
 
-    /// The idempotency key of `message`; `None` if it has no id, or the inbox does not deduplicate. `command` is `None`
+    /// The idempotency key of `message`; `None` if it has no id, or the inbox ignores ids. `command` is `None`
     /// if the mapping of the message has failed.
     pub(super) fn message_key(
         &self,
@@ -102,7 +102,7 @@ impl Inbox {
         tenant: Option<&str>,
         catalog: &Catalog,
     ) -> Option<MessageKey> {
-        if !self.deduplicates {
+        if self.ignores_ids {
             return None;
         }
 

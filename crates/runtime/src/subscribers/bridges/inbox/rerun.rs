@@ -100,11 +100,13 @@ impl DeadLetterRerun<'_> {
         let origin = |name: &str| format!("{OF_MESSAGE}{}/{name}", self.event.meta.stream.key());
         // A message that was stored without its origin had no tenant.
         let key = self.inbox.message_key(message, Some(command), None, &self.handlers.catalog);
-        if let Some(key) = key {
+        if let Some(key) = key
+            && self.inbox.relies_on_ids
+        {
             return Ok(Some(origin(key.as_str())));
         }
 
-        // Without an idempotency key, the origin is reproducible only for a message from a topic. It derives from the
+        // Otherwise the origin is reproducible only for a message from a topic. It derives from the
         // message's partition and offset, and from the number of earlier halts. The stored error begins with that
         // partition and offset.
         if !matches!(self.inbox.source, Source::Topic(_)) {
