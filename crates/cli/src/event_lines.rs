@@ -35,9 +35,12 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(90);
 pub(crate) struct ImportLines {
     /// A file with one event in each line, or `-` for standard input.
     file: PathBuf,
-    /// The name under which the journal keeps the progress. Under another name, the events are recorded again.
+    /// The name under which the journal keeps the progress. Repeat an import under the same name.
     #[arg(long)]
     name: String,
+    /// Append also to streams that another import has written to. Lines that both have are recorded twice.
+    #[arg(long)]
+    append: bool,
     /// The time zone of times that have none, such as `UTC` or `Europe/Berlin`.
     #[arg(long, allow_hyphen_values = true)]
     zone: Option<String>,
@@ -80,6 +83,9 @@ impl ImportLines {
             .on_progress(move |done| report(&format!("line {}: {}", done.lines, text(done))));
         if let Some(zone) = &self.zone {
             import = import.zone(zone);
+        }
+        if self.append {
+            import = import.append();
         }
         let refused = |fault: Fault| CommandError::new(fault.code().as_str(), fault.message());
         // Standard input and pipes can be read only once.

@@ -31,4 +31,9 @@ async fn a_file_is_imported_and_its_export_moves_to_another_journal() {
     let done =
         crate::json_of(&["events", "import-lines", &moved, "--name", "a", "--at", at], dir.path());
     assert_eq!(done, json!({ "imported": 1201, "skipped": 0, "lines": 1201 }));
+
+    fs::write(&old, line).expect("written");
+    let other = format!("events import-lines {old} --name other --zone UTC");
+    source.fails(&other, "--append");
+    source.prints(&format!("{other} --append"), "imported 1 events");
 }

@@ -81,7 +81,8 @@ impl Node {
     ///
     /// The journal keeps the progress of the import under `name` for ever. A repeated import checks and skips the lines
     /// that are already recorded under that name, so give each input a name of its own. The input must begin with
-    /// those lines, and may have further ones.
+    /// those lines, and may have further ones. A line for a stream that another import has written to needs
+    /// [`append`](EventImport::append).
     ///
     /// Among several shards, the lines of an export are appended to no stream that has events from elsewhere: the
     /// import fails with `payload-mismatch`. `EventImport::check` and the command `events import-lines` check a whole

@@ -279,6 +279,35 @@ fn a_corrected_file_continues_and_another_file_is_refused() {
 }
 
 #[test]
+fn an_import_appends_to_the_stream_of_another_only_on_purpose() {
+    run(1, async |host| {
+        let node = start(&host).await;
+        node.append([Opened { account: 1, owner: None, age: None }]).await.expect("opened");
+        let text = file([paid(1, 5)]);
+        assert_eq!(import(&node, "old bank", &text).await, Ok((1, 0)));
+        let stored = node.events().of::<Paid>().page(1).await.expect("read").events;
+        assert!(stored[0].tags.contains(&catga::Tag::new("catga.import", "old bank")));
+
+        // Later events hide no import, also if they fill several pages.
+        for later_events in [0, 300] {
+            for _ in 0..later_events {
+                node.append([Paid { account: 1, cents: 0 }]).await.expect("paid");
+            }
+            let fault = import(&node, "again", &text).await.expect_err("it is recorded");
+            assert_eq!(fault.code(), FaultCode::PayloadMismatch);
+            assert!(fault.message().contains("account/1 has events of the import `old bank`"));
+        }
+        assert_eq!(import(&node, "old bank", &file([paid(1, 5), paid(1, 6)])).await, Ok((1, 1)));
+
+        let more = file([opened(2), paid(1, 7)]);
+        import(&node, "more", &more).await.expect_err("its second line is for that stream");
+        let done = node.import_events("more").append().read(more.as_bytes()).await;
+        assert_eq!(done.map(|it| (it.imported, it.skipped)), Ok((1, 1)));
+        assert_eq!(node.ask(GetTotal).await, Ok(5 + 6 + 7));
+    });
+}
+
+#[test]
 fn two_followers_import_one_file_once_while_the_leader_fails() {
     for is_on_raft in [true, false] {
         run(1, async |host| {
@@ -517,6 +546,8 @@ async fn an_import_of_an_earlier_build_continues() {
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/event-imports"), dir.path());
     let node = start(dir.path()).await;
+    let again = import(&node, "again", &file([paid(1, 1)])).await;
+    assert_eq!(again.map_err(|it| it.code()), Err(FaultCode::PayloadMismatch));
     assert_eq!(import(&node, "old", &payments(5)).await, Ok((2, 6)));
     let events = node.events().of::<Paid>().page(9).await.expect("read").events;
     assert_eq!(events.iter().filter(|it| it.is_imported() && it.meta.at == time(MARCH)).count(), 5);

@@ -55,6 +55,9 @@ pub(super) struct Batch {
     /// The leader refuses the batch, also one without lines, if one of these streams has another version.
     #[serde(default, skip_serializing_if = "Versions::is_empty")]
     pub(super) versions: Versions,
+    /// True if the lines may follow the events of another import.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) appends: bool,
 }
 
 /// Says how far an import has come after a batch.

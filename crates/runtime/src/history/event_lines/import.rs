@@ -76,6 +76,13 @@ impl EventImport<'_> {
         Self { zone: Some(zone.trim().to_owned()), ..self }
     }
 
+    /// Appends also to streams that another import has written to. By default such a line is refused, since the same
+    /// input under another name would be recorded twice.
+    pub fn append(mut self) -> Self {
+        self.batch.appends = true;
+        self
+    }
+
     /// Calls `report` after each batch of at most 1,000 events.
     pub fn on_progress<'r>(
         self,
@@ -98,7 +105,8 @@ impl EventImport<'_> {
     /// # Errors
     /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
     /// recorded. The fault is `payload-mismatch` if the input does not begin with the events already imported under
-    /// this name, or if an export would append to a stream of a shard that has events from elsewhere.
+    /// this name, if [another import](Self::append) has written to the stream of a line, or if an export would append
+    /// to a stream of a shard that has events from elsewhere.
     ///
     /// # Cancel safety
     /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.

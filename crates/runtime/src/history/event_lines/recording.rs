@@ -17,6 +17,7 @@ use super::PortableEvents;
 use super::batch::{Batch, LINES_MAX, Prefix, Receipt, decode};
 use super::event_types::{EventType, EventTypes};
 use super::line::{Line, LineBoundary};
+use super::other_imports::ImportMark;
 use super::own_streams::{self, Versions};
 use super::personal::BatchPeople;
 use crate::base::context::last_event;
@@ -40,6 +41,7 @@ struct Staging<'a> {
     types: &'a EventTypes,
     /// The versions that the batch expects of its streams.
     versions: &'a Versions,
+    mark: ImportMark,
     streams: BTreeMap<StreamName, StreamHead>,
     people: BatchPeople,
 }
@@ -68,7 +70,7 @@ struct StagedLine {
 /// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
 /// in its next batch, and gets the fault there. So a fault about a line is always about the batch's first line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
-    let Batch { name, after, lines, versions } = decode(batch)?;
+    let Batch { name, after, lines, versions, appends } = decode(batch)?;
     let commands = &*inner.commands;
     let node = &commands.node;
     if name.is_empty() || name.len() > NAME_BYTES_MAX {
@@ -99,6 +101,7 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         commands,
         types: &PortableEvents::of(inner)?.types,
         versions: &versions,
+        mark: ImportMark::new(&name, recorded, appends),
         streams: BTreeMap::default(),
         people: BatchPeople::default(),
     };
@@ -191,6 +194,7 @@ impl Staging<'_> {
         gate.admit_published(&event).await?;
 
         self.place_in_stream(line, event_type, &mut event, &mut writes).await?;
+        event.tags.push(self.mark.tag.clone());
         writes.events.push(event);
         // Mark all events as imported: the line's own, and those that add new people.
         for event in &mut writes.events {
@@ -248,8 +252,8 @@ impl Staging<'_> {
         Ok(())
     }
 
-    /// Returns the state of `stream` before `line`. Fails if the stream has ended, or if the tenant of the line may not
-    /// use the stream.
+    /// Returns the state of `stream` before `line`. Fails if the stream has ended, if another import has written to
+    /// it, or if the tenant of the line may not use it.
     async fn writable_head(&self, stream: &StreamName, line: &Line) -> Result<StreamHead, Fault> {
         let head = match self.streams.get(stream) {
             Some(head) => head.clone(),
@@ -258,6 +262,9 @@ impl Staging<'_> {
                 let version = last.as_ref().map_or(0, |event| event.meta.version);
                 // A command may have written since the check of the whole batch.
                 own_streams::check(self.versions, stream, version)?;
+                if let Some(last) = &last {
+                    self.mark.check(&*self.commands.node.journal, last).await?;
+                }
                 let owner = self.commands.streams.tenants.owner(stream).await?;
                 StreamHead {
                     version,
