@@ -36,9 +36,9 @@ pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::stream::KeyCheck;
 use crate::{
-    Aggregate, Condition, Context, Event, EventIdentity, EventMeta, Fault, FaultCode, FoldError,
-    Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position, RecordedEvent, Stream,
-    StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
+    Aggregate, AlikeVariants, Condition, Context, Event, EventIdentity, EventMeta, Fault,
+    FaultCode, FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position,
+    RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -360,8 +360,11 @@ impl Condition {
 /// Encodes `event` and returns it together with the decoded event.
 ///
 /// # Errors
-/// When the event is decoded as another value, or has no stream.
+/// When the event is decoded as another value, if its type has variants that are written alike, or if it has no stream.
 pub fn new_event<E: Event>(event: &E) -> Result<(NewEvent, E), Fault> {
+    if let Some(alike) = AlikeVariants::known_of::<E>() {
+        return Err(has_alike_variants(E::NAME, &alike));
+    }
     let read = read_back::<E::Format, E>(event);
     let read = read.map_err(|error| error.fault(format_args!("event `{}`", E::NAME)))?;
     let mut tags = Vec::new();
@@ -385,6 +388,11 @@ fn push<T>(list: &mut Vec<T>, item: T) {
         list.reserve_exact(1);
     }
     list.push(item);
+}
+
+#[cold]
+fn has_alike_variants(event: &str, alike: &AlikeVariants) -> Fault {
+    Fault::new(FaultCode::Unreadable, format!("event `{event}` {alike}"))
 }
 
 #[cold]

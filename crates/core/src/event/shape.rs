@@ -69,7 +69,7 @@ impl EventShape {
                 event.is::<E>() && past.is_none_or(|read| read(&event.payload).is_err())
             },
             reread: Reread::of::<E::Format, E>,
-            alike_variants: AlikeVariants::of::<E>,
+            alike_variants: AlikeVariants::known_of::<E>,
         }
     }
 

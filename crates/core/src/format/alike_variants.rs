@@ -4,11 +4,13 @@
 //! Serde shows no variant of such an enum, so no comparison of values notices that. But its errors say what a type
 //! expects, and it makes one for each variant that it tries. The search grows a [`Sample`] as these errors ask.
 
+mod known;
 mod pair;
 mod reading;
 mod sample;
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use serde::de::DeserializeOwned;
 
@@ -52,6 +54,22 @@ impl AlikeVariants {
         let mut search = Search { read, seen: BTreeSet::new(), places: 0 };
         // A made-up `Personal` comes from no caller.
         crate::Decryption::allow_stored_in(|| search.explore(Sample::HOLE, 0))
+    }
+}
+
+/// Completes a sentence that begins with the name of the type.
+impl fmt::Display for AlikeVariants {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("has an `untagged` enum")?;
+        if !self.path.is_empty() {
+            write!(f, " at `{}`", self.path)?;
+        }
+        write!(
+            f,
+            " (in `{}`) that reads one of its variants as an earlier one; remove `#[serde(untagged)]`, and if such \
+             values are stored, declare their schema as a past version",
+            self.within
+        )
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use catga_core::Fault;
+use catga_core::{AlikeVariants, Fault};
 
 /// Why a node could not start: all errors, not only the first one.
 #[derive(Clone)]
@@ -42,6 +42,16 @@ pub enum StartFault {
         name: &'static str,
         /// Both Rust types.
         types: [&'static str; 2],
+    },
+    /// A recorded type would be read back as another value.
+    #[error("the {part} of `{message}` {reason}")]
+    Unreadable {
+        /// The name of the command or the event.
+        message: &'static str,
+        /// `command`, `reply`, `rejection` or `event`.
+        part: &'static str,
+        /// What is wrong with the type.
+        reason: String,
     },
     /// Two subscribers have the same name.
     #[error(
@@ -143,6 +153,17 @@ pub enum StartFault {
         /// What to show the user.
         text: String,
     },
+}
+
+impl StartFault {
+    /// The fault for a `part` of `message`, if the search has `found` variants in it that are written alike.
+    pub(crate) fn alike_variants(
+        message: &'static str,
+        part: &'static str,
+        found: Option<AlikeVariants>,
+    ) -> Option<Self> {
+        found.map(|alike| Self::Unreadable { message, part, reason: alike.to_string() })
+    }
 }
 
 impl StartError {

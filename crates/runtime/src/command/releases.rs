@@ -29,12 +29,11 @@
 //!
 //! 1. [`name_collisions`] lists the event types of the node, and reports names that may have two meanings.
 //! 2. [`twin_events`] reports two event types that are recorded under one name.
-//! 3. [`alike_variants`] reports an `untagged` enum that reads one variant as another.
-//! 4. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
+//! 3. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
 //!    from an [`event_sample`].
-//! 5. [`added_tags`] adds the tags that an older node leaves out of its events, or reports that they are missing.
-//! 6. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
-//! 7. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
+//! 4. [`added_tags`] adds the tags that an older node leaves out of its events, or reports that they are missing.
+//! 5. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
+//! 6. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
 //!    [`payload_tree`].
 //!
 //! The readers of an outdated node would silently skip a renamed event, so:
@@ -46,7 +45,6 @@
 //! - A node that is outdated at its start leaves the files of its views untouched.
 
 mod added_tags;
-pub(crate) mod alike_variants;
 mod assessment;
 mod event_sample;
 pub(crate) mod field_probe;

@@ -282,9 +282,6 @@ findings! {
         TagUnguarded = "tag-unguarded" (handler), Day, "A tag is recorded without its append condition";
         /// The tag of an [append condition](../reference/service-rules.md#guards) may be misspelt.
         TagUnmatched = "tag-unmatched" (handler), Day, "The tag of an append condition may be misspelt";
-        /// An `untagged` enum [reads a variant as another
-        /// one](../reference/event-versions.md#values-that-cannot-be-read-back).
-        VariantsAlike = "variants-alike" (message, part), Process, "An enum reads a variant as another one";
         /// The read model [may be wrong](../reference/view-rules.md#where-a-view-came-from).
         ViewUnproven = "view-unproven" (projection, table), Cause, "A read model may be wrong on {node}";
     }

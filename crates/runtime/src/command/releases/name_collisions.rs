@@ -16,11 +16,10 @@ use catga_core::{
 };
 use parking_lot::Mutex;
 
-use super::alike_variants::AmbiguousTypes;
 use super::moved_events::MovedEvents;
 use super::renamed_fields::RenamedFields;
 use super::twin_events::TwinEvents;
-use crate::{Finding, FindingCode};
+use crate::{Finding, FindingCode, StartFault};
 
 /// At most this many findings about events in doubt are kept. Further ones appear once these have been fixed.
 const DOUBTS_MAX: usize = 16;
@@ -44,7 +43,8 @@ pub(crate) struct NameCollisions {
     /// The `may_fold` function of each aggregate that a declared event names as its `stream`. The key is the
     /// aggregate's category, escaped as in a stream name.
     folds: BTreeMap<String, Vec<MayFold>>,
-    pub(crate) ambiguous: AmbiguousTypes,
+    /// The declared event types that have an `untagged` enum with variants that are written alike.
+    pub(crate) refused: Vec<StartFault>,
     pub(crate) twins: TwinEvents,
     /// The findings about recorded events that are in doubt.
     doubts: Mutex<BTreeMap<DoubtedEvents, Finding>>,
@@ -103,6 +103,13 @@ impl NameCollisions {
             return;
         }
 
+        let refusal = StartFault::alike_variants(shape.name, "event", (shape.alike_variants)());
+        if let Some(refusal) = refusal
+            && !self.refused.contains(&refusal)
+        {
+            self.refused.push(refusal);
+        }
+
         self.add_shape(shape);
         for name in shape.names {
             let types = self.events.entry(name).or_default();
@@ -115,13 +122,12 @@ impl NameCollisions {
         }
     }
 
-    /// Adds an event type, if it is new, to three checks: for renamed fields, for two types that are recorded under one
-    /// name, and for ambiguous `untagged` enums.
+    /// Adds an event type, if it is new, to two checks: for renamed fields, and for two types that are recorded under
+    /// one name.
     pub(super) fn add_shape(&self, shape: EventShape) {
         let is_new = self.renamed_fields.add(shape);
         if is_new {
             self.twins.add(shape.identity);
-            self.ambiguous.add(shape.name, "event", (shape.alike_variants)());
         }
     }
 
@@ -252,7 +258,6 @@ impl NameCollisions {
             .chain(self.doubts.lock().values().cloned())
             .chain(missed)
             .chain(self.twins.findings())
-            .chain(self.ambiguous.findings())
             .collect()
     }
 }

@@ -200,7 +200,8 @@ impl UntypedBuilder {
             false
         });
 
-        let faults = std::mem::take(&mut assembly.wiring.faults);
+        let mut faults = std::mem::take(&mut assembly.wiring.faults);
+        faults.append(&mut assembly.wiring.name_collisions.refused);
         if !faults.is_empty() {
             return Err(StartError::new(faults));
         }

@@ -54,14 +54,6 @@ struct Note {
     text: i128,
     cleared: Option<Option<u32>>,
     mark: Option<()>,
-    amount: Amount,
-}
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(untagged)]
-enum Amount {
-    Cash { cents: u32 },
-    Card { cents: u32, last_digits: u32 },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -171,8 +163,7 @@ async fn flattened_and_tagged_events_are_read_back() {
 #[tokio::test]
 async fn event_that_cannot_be_read_back_is_rejected() {
     let node = started().await;
-    let amount = Amount::Cash { cents: 7 };
-    let note = Note { large: None, text: i128::MIN, cleared: None, mark: None, amount };
+    let note = Note { large: None, text: i128::MIN, cleared: None, mark: None };
     let good = Noted { user: "ann".into(), note };
     assert_eq!(node.send(Take(good.clone())).await, Ok(1));
     let position = node.position();
@@ -180,13 +171,10 @@ async fn event_that_cannot_be_read_back_is_rejected() {
     let large = Note { large: Some(7), ..good.note.clone() };
     let cleared = Note { cleared: Some(None), ..good.note.clone() };
     let marked = Note { mark: Some(()), ..good.note.clone() };
-    let card = Amount::Card { cents: 7, last_digits: 1234 };
-    let card = Note { amount: card, ..good.note.clone() };
     for (note, says) in [
         (large, "`#[serde(with = \"catga::text\")]`"),
         (cleared, "read back as another value"),
         (marked, "read back as another value"),
-        (card, "read back as another value"),
     ] {
         for user in ["ann", "ben"] {
             let event = Noted { user: user.into(), note: note.clone() };
@@ -204,13 +192,7 @@ async fn event_that_cannot_be_read_back_is_rejected() {
 #[tokio::test]
 async fn published_event_that_cannot_be_read_back_is_rejected() {
     let node = started().await;
-    let note = Note {
-        large: Some(7),
-        text: 1,
-        cleared: None,
-        mark: None,
-        amount: Amount::Cash { cents: 1 },
-    };
+    let note = Note { large: Some(7), text: 1, cleared: None, mark: None };
     let event = Noted { user: "ann".into(), note };
     let fault = node.publish(event).await.expect_err("it cannot be read back");
     assert_eq!(fault.code(), catga::FaultCode::Unreadable);

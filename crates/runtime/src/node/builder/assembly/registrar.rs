@@ -13,8 +13,8 @@ use std::any::TypeId;
 use std::sync::Arc;
 
 use catga_core::{
-    Durable, Format, Handle, Journalled, Layer, Message, Plain, PlainDispatch, Registrar, Request,
-    Service, Stack, Subscriber,
+    AlikeVariants, Durable, Format, Handle, Journalled, Layer, Message, Plain, PlainDispatch,
+    Registrar, Request, Service, Stack, Subscriber,
 };
 
 use super::Assembly;
@@ -63,6 +63,18 @@ impl<S: Service, E: Layer, H: Layer> ServiceRegistrar<'_, S, E, H> {
     }
 }
 
+/// Adds a fault if the command `M`, its reply or its rejection would read one variant of an enum as another.
+fn refuse_alike_variants<M: Request>(faults: &mut Vec<StartFault>) {
+    let parts = [
+        ("command", AlikeVariants::of::<M>()),
+        ("reply", AlikeVariants::of::<M::Reply>()),
+        ("rejection", AlikeVariants::of::<M::Error>()),
+    ];
+    for (part, found) in parts {
+        faults.extend(StartFault::alike_variants(M::NAME, part, found));
+    }
+}
+
 impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E, H> {
     fn durable<M>(&mut self)
     where
@@ -79,7 +91,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         });
         let edge = self.edge_layers.clone();
         let views = self.views.clone();
-        self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
+        refuse_alike_variants::<M>(&mut self.assembly.wiring.faults);
         self.assembly.catalog.add_durable::<M>();
 
         self.assembly.durable.push(Box::new(move |registry, remote, joined, commands, metrics| {
@@ -109,7 +121,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
         if const { is_command::<M>() } {
             let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
             let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
-            self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
+            refuse_alike_variants::<M>(&mut self.assembly.wiring.faults);
             self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
         }
     }
@@ -124,7 +136,7 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             return;
         }
 
-        self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
+        refuse_alike_variants::<M>(&mut self.assembly.wiring.faults);
         self.assembly.outlines.push(SagaOutline { command: M::NAME, service: S::NAME, json: None });
         self.assembly.catalog.add_saga::<M, F, S>(self.service.clone(), self.views.clone());
 
