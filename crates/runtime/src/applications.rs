@@ -76,6 +76,14 @@ impl Applications {
         Links(self.imports.iter().map(|import| import.link.clone()).collect())
     }
 
+    /// True if this node belongs to a shard, and no key leads `command` to one of its shards.
+    pub(crate) fn lacks_shard_key(&self, command: &str) -> bool {
+        let Some(own) = &self.shard else { return false };
+        let is_of_contract =
+            |(name, group): &(&str, String)| *name == command && group == own.shards.name();
+        !self.sharded.iter().any(is_of_contract)
+    }
+
     /// Creates the server for `exports`, unless there are none. [`shard`](Self::shard) must be set first.
     pub(crate) fn set_exports(&mut self, exports: Vec<Export>) {
         self.server = (!exports.is_empty())

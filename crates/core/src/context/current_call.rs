@@ -24,6 +24,8 @@ type Remaining = Arc<dyn Fn() -> Duration + Send + Sync>;
 struct Inherited {
     context: Context,
     remaining: Option<Remaining>,
+    /// True in an axum handler of a shard, but not in the handlers that it calls.
+    is_at_any_shard: bool,
 }
 
 /// Makes the context of a call the [current](Context::current) one while its handler runs.
@@ -40,7 +42,7 @@ impl CurrentCall {
         if context == Context::default() && context.job.is_none() && !Self::is_set() {
             return Self::NONE;
         }
-        Self(Some(Arc::new(Inherited { context, remaining: None })))
+        Self(Some(Arc::new(Inherited { context, ..Inherited::default() })))
     }
 
     /// The current call, as the attempt after `failed_attempts` failures. Without a failure, it changes nothing.
@@ -57,7 +59,8 @@ impl CurrentCall {
         remaining: impl Fn() -> Duration + Send + Sync + 'static,
     ) -> Self {
         let remaining: Option<Remaining> = Some(Arc::new(remaining));
-        Self(Some(Arc::new(Inherited { context: inheritable(context), remaining })))
+        let context = inheritable(context);
+        Self(Some(Arc::new(Inherited { context, remaining, ..Inherited::default() })))
     }
 
     /// The request with `context`, for its axum handler. A key that the handler sets belongs to `key_owner`, one of the
@@ -65,7 +68,19 @@ impl CurrentCall {
     #[doc(hidden)]
     pub fn of_request(context: &Context, key_owner: &str) -> Self {
         let context = Context { key_owner: Some(key_owner.into()), ..inheritable(context) };
-        Self(Some(Arc::new(Inherited { context, remaining: None })))
+        Self(Some(Arc::new(Inherited { context, ..Inherited::default() })))
+    }
+
+    /// The current call, for an axum handler whose request may be repeated at any shard.
+    #[doc(hidden)]
+    pub fn at_any_shard() -> Self {
+        Self(Some(Arc::new(Inherited { is_at_any_shard: true, ..Self::copy() })))
+    }
+
+    /// True while this thread polls such a [handler](Self::at_any_shard).
+    #[doc(hidden)]
+    pub fn is_at_any_shard() -> bool {
+        CURRENT.with_borrow(|current| current.as_ref().is_some_and(|call| call.is_at_any_shard))
     }
 
     /// The current call, with a key that stands for the call of the handler `name` with `context`.

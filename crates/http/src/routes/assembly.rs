@@ -14,7 +14,7 @@ use super::errors::styled;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
-use super::shard_faults::shard_faults;
+use super::shard_faults::{at_any_shard, shard_faults};
 use super::tenant_faults::tenant_faults;
 use super::tenant_field::fill_tenant_fields;
 use super::{ErasedRoute, RouteSettings, Routes, exports, fallback, metrics_page, swagger};
@@ -326,7 +326,10 @@ impl Assembly {
     }
 
     /// Serves the axum routes of the program.
-    fn of_program(&self, router: Router, audience: Audience) -> Router {
+    fn of_program(&self, mut router: Router, audience: Audience) -> Router {
+        if self.node.is_shard() {
+            router = router.layer(from_fn(at_any_shard));
+        }
         let router = router.layer(from_fn(side_effects::watch));
         let mut router = router.layer(extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {

@@ -1,7 +1,12 @@
-//! Checks at the start that a retry of each routed command reaches the shard that has its idempotency key.
+//! Checks that the retry of a request reaches the shard that has its idempotency key: at the start for the routes of
+//! commands, and at each call for the program's axum handlers.
 
+use axum::extract::Request;
+use axum::response::Response;
+use catga_core::CurrentCall;
 use catga_runtime::Node;
 
+use crate::base::middleware::Next;
 use crate::openapi::operation::Operation;
 
 /// Adds an error if `node` is a shard, and runs the command of `operation` wherever the request arrives.
@@ -17,4 +22,9 @@ pub(super) fn shard_faults(operation: &Operation, node: &Node, faults: &mut Vec<
              contract that sends it"
         ));
     }
+}
+
+/// Runs an axum handler of a shard. The node then refuses such a command if the handler gives it a key.
+pub(super) async fn at_any_shard(request: Request, next: Next) -> Response {
+    CurrentCall::at_any_shard().scope(next.run(request)).await
 }

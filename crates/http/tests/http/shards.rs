@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::{Path, State};
 use axum::http::Request;
 use axum::response::Response;
 use catga::applications::{Export, Import, MemoryCalls, Shards};
@@ -154,5 +155,75 @@ async fn a_shard_serves_no_command_whose_retry_would_run_again_at_another_shard(
         let [local, imported] = error.reasons() else { panic!("{error}") };
         assert!(local.contains("would run `depot.sweep` again"), "{local}");
         assert!(imported.contains("would run `postage.buy` again"), "{imported}");
+    }
+}
+
+/// Runs on the shard of its key, and sweeps there.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "depot.close")]
+struct Close {}
+
+contract! { DepotApi: Close }
+
+struct Closer(catga::NodeHandle);
+
+#[service]
+impl Closer {
+    async fn close(&self, _cmd: Close) -> Answer<()> {
+        self.0.get()?.send(Sweep {}).key("closing").await
+    }
+}
+
+/// Responds with the fault of the command that the path names, or with nothing.
+async fn send_by_hand(State(node): State<Node>, Path(what): Path<String>) -> String {
+    let answer = match what.as_str() {
+        "local" => node.send(Sweep {}).key("1").await,
+        "as-program" => node.send(Sweep {}).key("1").context(catga::Context::default()).await,
+        "imported" => node.send(BuyPostage {}).key("1").await,
+        "without-key" => node.send(Sweep {}).await,
+        _ => node.send(Close {}).key("1").await,
+    };
+    answer.err().map(|failure| format!("{failure:?}")).unwrap_or_default()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_axum_handler_gives_no_key_to_a_command_that_another_shard_would_run_again() {
+    let shards = Shards::hashed("depots", 1).local::<Sweep>().key(|_: &Close| 1_u32);
+    let calls = MemoryCalls::new().of("depots-0");
+    let import = Import::sharded(shards.clone(), |_| calls.clone()).contract::<DepotApi>();
+    let export = Export::new().contract::<DepotApi>().trusted_shards(&shards);
+    let builder = Catga::builder()
+        .service(|_| Depot)
+        .service(|it| Closer(it.node_handle()))
+        .import(Import::new("postage", calls.clone()).contract::<PostageApi>())
+        .shard(0, import)
+        .export(export.over(calls));
+    let node = builder.start().await.expect("it starts");
+    node.send(Sweep {}).key("at the start").await.expect("no client repeats this call");
+
+    for knows_callers in [false, true] {
+        let own = Router::new().route("/own/{what}", axum::routing::post(send_by_hand));
+        let mut routes = Routes::new("Depots").merge(own);
+        if knows_callers {
+            routes = routes.principal(|_| Some("ann".to_owned()));
+        }
+        let router = routes.into_router(node.clone()).expect("valid routes");
+        for (what, is_refused) in [
+            ("local", true),
+            ("as-program", true),
+            ("imported", true),
+            ("without-key", false),
+            ("of-contract", false),
+        ] {
+            let body = send(&router, &format!("POST /own/{what}"), &[]).await.into_body();
+            let body = axum::body::to_bytes(body, 4000).await.expect("a body");
+            let fault = String::from_utf8_lossy(&body);
+            let is_expected = if is_refused {
+                fault.contains("a retry at another shard")
+            } else {
+                fault.is_empty()
+            };
+            assert!(is_expected, "{what}: {fault}");
+        }
     }
 }

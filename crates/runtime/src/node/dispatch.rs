@@ -8,7 +8,9 @@ use std::pin::Pin;
 use std::task;
 use std::task::Poll;
 
-use catga_core::{Answer, Envelope, Failure, Fault, ReadLevel, Request, Slot};
+use catga_core::{
+    Answer, Context, CurrentCall, Envelope, Failure, Fault, ReadLevel, Request, Slot,
+};
 use catga_host::timeout;
 
 use super::NodeInner;
@@ -17,6 +19,31 @@ use crate::applications::{self, shards};
 use crate::base::context::{check_incarnation, not_reached};
 
 impl NodeInner {
+    /// Fails if an axum handler of a shard sends `M` with an idempotency key that only this shard would record.
+    #[inline]
+    pub(crate) fn check_shard_of_key<M: Request>(&self, context: &Context) -> Result<(), Fault> {
+        let has_key = applications::is_command::<M>() && context.key.is_some();
+        if has_key && self.applications.shard.is_some() {
+            return self.check_keyed_on_shard(M::NAME);
+        }
+        Ok(())
+    }
+
+    fn check_keyed_on_shard(&self, command: &str) -> Result<(), Fault> {
+        // The commands of Catga itself concern the cluster of one shard.
+        if !CurrentCall::is_at_any_shard()
+            || command.starts_with("catga.")
+            || !self.applications.lacks_shard_key(command)
+        {
+            return Ok(());
+        }
+        Err(Fault::internal(format!(
+            "an axum handler sends `{command}` with a key, and a retry at another shard would run it again. Add the \
+             command to the contract of the shards, with `.key(…)` in place of `.local::<…>()`. If it is imported, \
+             send a saga of that contract that sends it"
+        )))
+    }
+
     /// Starts the handler of `message` and polls it once. If the handler is still pending, `slot` holds its future.
     #[inline]
     pub(crate) fn start<'a, M: Request>(

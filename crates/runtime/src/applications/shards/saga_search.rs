@@ -49,10 +49,7 @@ impl Node {
     /// True if this node belongs to a shard, and no key leads `command` to one of its shards.
     #[doc(hidden)]
     pub fn lacks_shard_key(&self, command: &str) -> bool {
-        let Some(own) = &self.0.applications.shard else { return false };
-        let is_of_contract =
-            |(name, group): &(&str, String)| *name == command && group == own.shards.name();
-        !self.0.applications.sharded.iter().any(is_of_contract)
+        self.0.applications.lacks_shard_key(command)
     }
 
     /// Finds the recorded call that began a saga, on this shard or on another one. The saga is identified by its

@@ -149,6 +149,9 @@ impl<M: Request> Future for CallFuture<'_, M> {
                 {
                     return Poll::Ready(Err(Failure::Fault(fault)));
                 }
+                if let Err(fault) = this.node.check_shard_of_key::<M>(&envelope.context) {
+                    return Poll::Ready(Err(Failure::Fault(fault)));
+                }
                 *this.current = current_call(this.node, &envelope.context);
                 this.current.enter(|| this.node.start(message, Some(envelope), this.slot, cx))
             }
