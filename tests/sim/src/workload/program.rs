@@ -92,7 +92,8 @@ pub(crate) fn add_to(
         let broker = &world.broker;
         builder = builder
             .take(Inbox::new(QUEUE, broker.queue(QUEUE)).command::<ChangeAccount>())
-            .take(Inbox::new(TOPIC, broker.topic(TOPIC)).command::<ChangeAccount>())
+            // With ids, a fault of the offsets would go unnoticed.
+            .take(Inbox::new(TOPIC, broker.topic(TOPIC)).command::<ChangeAccount>().ignore_ids())
             .publish(Outbox::new(OUTBOX, broker.topic(OUTBOX)).event::<Changed>().from_start());
     }
     builder
