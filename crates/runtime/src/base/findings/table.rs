@@ -274,9 +274,6 @@ findings! {
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// An `untagged` enum [reads a variant as another
-        /// one](../reference/event-versions.md#values-that-cannot-be-read-back).
-        VariantsAlike = "variants-alike" (message, part), Process, "An enum reads a variant as another one";
         /// The read model [may be wrong](../reference/view-rules.md#where-a-view-came-from).
         ViewUnproven = "view-unproven" (projection, table), Cause, "A read model may be wrong on {node}";
     }
