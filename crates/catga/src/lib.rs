@@ -222,7 +222,7 @@ pub use catga_s3::S3;
 pub use utoipa;
 pub use uuid::Uuid;
 
-pub use catga_core::saga::Step;
+pub use catga_core::saga::{NextAll, Step, Waits};
 pub use catga_core::{
     Aggregate, Answer, Boundary, Call, CipherError, Class, Command, Condition, Context, Contract,
     DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault, FaultCode,

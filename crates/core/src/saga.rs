@@ -26,7 +26,7 @@ pub use self::request::{Action, EventMatcher, RequestId, StepRequest};
 #[doc(hidden)]
 pub use self::result::FailedAttempt;
 pub use self::result::{AttemptError, StepResult};
-pub use self::step::Step;
+pub use self::step::{NextAll, Step, Waits};
 #[doc(hidden)]
 pub use crate::fault::quote::QUOTE;
 use crate::{
@@ -157,6 +157,43 @@ impl<F: Format> Saga<F> {
         let request = crate::stream::KeyCheck::of_event::<E>(&stream)
             .map(|()| StepRequest::event::<E>(stream));
         Step::new(&self.link, request, StepResult::event::<E>)
+    }
+
+    /// Waits until each of `waits` has its event. `waits` is a tuple of two to six [`next`](Self::next), or a `Vec`.
+    ///
+    /// It takes all events or none. So if it times out or loses a `select`, a later wait still gets the events that had
+    /// arrived. A `join` would drop them.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # use catga::StreamEvent;
+    /// # async fn example<Paid: StreamEvent, Packed: StreamEvent>(saga: &Saga, order: u64) -> Answer<()> {
+    /// let both = (saga.next::<Paid>(&order), saga.next::<Packed>(&order));
+    /// let (paid, packed) = saga.next_all(both).within(std::time::Duration::from_hours(24)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn next_all<'s, W: Waits<'s>>(&'s self, waits: W) -> NextAll<'s, W::Events> {
+        waits.into_group()
+    }
+
+    /// Declares that a release has removed the step `name`, which open sagas may have recorded. Without that, they
+    /// pause before their next call or command, since it may be that step under another name.
+    ///
+    /// An unnamed step has the name of its command or event. The first parts of a name are enough: `"label"` also
+    /// covers `("label", 2)`. The recorded step keeps its compensation.
+    ///
+    /// ```
+    /// # fn example(saga: &catga::Saga) {
+    /// saga.removed("fax"); // where the step was
+    /// # }
+    /// ```
+    pub fn removed(&self, name: &(impl StreamKey + ?Sized)) {
+        let name = crate::stream::checked_name(name);
+        let mut state = self.link.lock();
+        match name {
+            Ok(name) => _ = state.removed.insert(name),
+            Err(why) => state.violate(format!("invalid `saga.removed`, since {why}")),
+        }
     }
 
     /// Ends this run and begins another one of the same saga with the input `command`. The future never completes.

@@ -128,6 +128,15 @@ impl Driver {
         std::mem::take(&mut self.link.lock().ids)
     }
 
+    /// True if the function has declared the step `label` as [removed](Saga::removed).
+    pub fn is_removed(&self, label: &str) -> bool {
+        let covers = |name: &String| {
+            let rest = label.strip_prefix(name.as_str());
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        self.link.lock().removed.iter().any(covers)
+    }
+
     /// Takes the requests whose steps the function has dropped.
     pub fn take_dropped(&mut self) -> Vec<RequestId> {
         std::mem::take(&mut self.link.lock().dropped)

@@ -1,4 +1,4 @@
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
@@ -45,6 +45,8 @@ pub(super) struct LinkState {
     pub(super) requests: Vec<(RequestId, Option<Box<StepRequest>>)>,
     /// The full names of the ids that the function has asked for outside of calls, until the runtime takes them.
     pub(super) ids: Vec<StreamName>,
+    /// The names that the function has passed to [`Saga::removed`](super::Saga::removed).
+    pub(super) removed: BTreeSet<String>,
     /// The steps whose futures exist and have not completed.
     pub(super) open: HashMap<RequestId, OpenStep, FixedState>,
     /// The steps that were dropped after the runtime had taken their requests.
@@ -134,6 +136,11 @@ impl LinkState {
         self.next_id += 1;
         self.requests.push((id, Some(request)));
         Some(id)
+    }
+
+    /// The id that the next request gets.
+    pub(super) const fn next_request(&self) -> RequestId {
+        RequestId(self.next_id)
     }
 
     /// Adds a request that has no result.

@@ -32,6 +32,10 @@ pub struct StepRequest {
     pub retry: Option<Retry>,
     /// True if the saga does not wait for the other application that runs the step.
     pub is_detached: bool,
+    /// True if the program has declared that the step is no recorded step under another name.
+    pub is_added: bool,
+    /// True if the saga goes on although this wait or child may miss an event.
+    pub may_miss_events: bool,
     /// Reads the reply of a call.
     #[doc(hidden)]
     pub reread: Option<Reader>,
@@ -67,6 +71,8 @@ pub struct EventMatcher {
     pub names: &'static [&'static str],
     /// True for an event of the stream that has the awaited type.
     pub matches: fn(&RecordedEvent) -> bool,
+    /// Equal for the waits of one [`next_all`](super::Saga::next_all), which get their events together.
+    pub group: Option<RequestId>,
     /// The awaited type.
     #[doc(hidden)]
     pub shape: fn() -> EventShape,
@@ -83,6 +89,8 @@ impl StepRequest {
             within: None,
             retry: None,
             is_detached: false,
+            is_added: false,
+            may_miss_events: false,
             reread: None,
         }
     }
@@ -117,6 +125,7 @@ impl StepRequest {
             stream,
             names: E::NAMES,
             matches: |event| event.has_name_of::<E>() && !event.is_imported(),
+            group: None,
             shape: EventShape::of::<E>,
         };
         Self::new(Action::Event(matcher), E::NAME, digest)

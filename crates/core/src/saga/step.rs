@@ -1,8 +1,11 @@
+mod next_all;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+pub use self::next_all::{NextAll, Waits};
 use super::call::ExternalCall;
 use super::link::Link;
 use super::{Action, RequestId, StepRequest, StepResult};
@@ -94,16 +97,28 @@ impl<'s, T> Step<'s, T> {
         })
     }
 
+    /// Declares that a release has added this step, or has moved it before other steps. Without that, a saga that has
+    /// recorded later steps pauses, since this one may be one of them under another name.
+    ///
+    /// Remove the mark once the older sagas have ended. While it is there, a rename of this step goes unnoticed.
+    pub fn added(self) -> Self {
+        self.change(|request| {
+            request.is_added = true;
+            Ok(())
+        })
+    }
+
+    /// Lets the saga go on if this wait or child may miss an event, for example one that a dropped `join` has received.
+    /// Without that, the saga pauses.
+    pub fn may_miss_events(self) -> Self {
+        self.change(|request| {
+            request.may_miss_events = true;
+            Ok(())
+        })
+    }
+
     fn change(mut self, change: impl FnOnce(&mut StepRequest) -> Result<(), String>) -> Self {
-        let UntypedStep { link, request, label, .. } = &mut self.untyped;
-        let (changed, label) = match request {
-            Some(Ok(request)) => (change(request), request.label()),
-            Some(Err(_)) => return self,
-            None => (Err("its options change after it was polled".to_owned()), label.as_str()),
-        };
-        if let Err(why) = changed {
-            link.lock().violate(quoting(&format!("invalid step `{label}`"), &why));
-        }
+        self.untyped.change(change);
         self
     }
 }
@@ -111,9 +126,9 @@ impl<'s, T> Step<'s, T> {
 impl<T, E> Step<'_, Result<T, E>> {
     /// Ends the step with the fault `step-timed-out` if it has no result after `duration`, counted across all
     /// attempts. The time in which the step waits for its turn behind parallel steps does not count.
-    pub fn within(self, duration: Duration) -> Self {
-        let due = Due::After(duration).checked(self.untyped.link.info.began);
-        self.change(|request| due.map(|_| request.within = Some(duration)))
+    pub fn within(mut self, duration: Duration) -> Self {
+        self.untyped.limit_time(duration);
+        self
     }
 }
 
@@ -185,6 +200,23 @@ impl<T> Future for Step<'_, T> {
 }
 
 impl UntypedStep<'_> {
+    fn change(&mut self, change: impl FnOnce(&mut StepRequest) -> Result<(), String>) {
+        let Self { link, request, label, .. } = self;
+        let (changed, label) = match request {
+            Some(Ok(request)) => (change(request), request.label()),
+            Some(Err(_)) => return,
+            None => (Err("its options change after it was polled".to_owned()), label.as_str()),
+        };
+        if let Err(why) = changed {
+            link.lock().violate(quoting(&format!("invalid step `{label}`"), &why));
+        }
+    }
+
+    fn limit_time(&mut self, duration: Duration) {
+        let due = Due::After(duration).checked(self.link.info.began);
+        self.change(|request| due.map(|_| request.within = Some(duration)));
+    }
+
     fn poll(&mut self, cx: &mut Context<'_>) -> Option<StepResult> {
         let mut state = self.link.lock();
         if let Some(request) = self.request.take() {

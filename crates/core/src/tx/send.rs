@@ -162,6 +162,8 @@ impl SendOptions<'_> {
 
     /// Names the send for [`Tx::unsend`]. It replaces a waiting send of the same name and tenant. If that send has
     /// another command, the transaction fails unless it calls `unsend` first.
+    ///
+    /// A saga that it begins gets the events since the replaced send, unless the transaction calls `unsend` first.
     pub fn named(self, name: &(impl StreamKey + ?Sized)) -> Self {
         let checked = checked_name(name);
         self.change(|_, name, _| checked.map(|checked| *name = Some(checked)))

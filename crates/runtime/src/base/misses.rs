@@ -2,8 +2,8 @@
 //! them.
 //!
 //! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each reader
-//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. For a subscriber or a
-//! saga, it also becomes a finding in the node's health report.
+//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. For a subscriber, it
+//! also becomes a finding in the node's health report.
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
@@ -50,15 +50,9 @@ impl Misses {
         MissCheck { misses: self.clone(), kind, name, expects_all: None }
     }
 
-    /// Reports that `saga` began to wait for an event of `stream` after earlier events of the stream were forgotten.
-    /// The awaited event may have been among them.
-    pub(crate) fn report_saga(&self, node: &NodeContext, saga: &str, stream: &StreamName) {
+    /// Counts a saga that began to wait for an event after earlier events of the stream were forgotten.
+    pub(crate) fn count_saga(&self) {
         self.0.get_or_create(&labels(&[("kind", "saga"), ("name", "")])).inc();
-        let what = "may have missed the event that it waits for: earlier events of the stream are forgotten; \
-                    check the saga, and choose a longer `ended`";
-        tracing::warn!(saga, %stream, "the saga {what}");
-        let finding = FindingCode::SagaMissedEvents.finding(format!("saga {saga} {what}"));
-        node.findings.raise(finding);
     }
 }
 

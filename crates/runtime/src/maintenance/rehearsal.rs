@@ -60,7 +60,7 @@ pub struct Rehearsal {
     pub failed: usize,
     /// The first 100 sagas and sends that this build cannot run, each with its name and the reason.
     pub findings: Vec<String>,
-    /// Up to 100 signs that this build has renamed a step, an id or a field. Such a sign does not pause a saga.
+    /// Up to 100 signs that a saga may pause later, or that this build has renamed a field.
     pub warnings: Vec<String>,
 }
 
@@ -224,7 +224,7 @@ async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
         ..Rehearsal::default()
     });
     for warning in warnings {
-        tracing::warn!(warning, "rehearsal: this build may have renamed a step or an id");
+        tracing::warn!(warning, "rehearsal: this build has changed an open saga");
     }
 
     let code = FindingCode::RehearsalFailed;

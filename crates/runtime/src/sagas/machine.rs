@@ -10,7 +10,7 @@
 //! |---|---|---|---|
 //! | running | no attempt is running or due | waiting | [`alarms`] |
 //! | waiting | a timer, an event, a child or a retry makes an attempt due | running | [`alarms`] |
-//! | running, waiting | the function breaks a rule, or a step keeps failing | paused | [`blocking`] |
+//! | running, waiting | a rule is broken, a step keeps failing, or an event is in doubt | paused | [`blocking`] |
 //! | paused | an operator repairs the saga, or a new owner retries it | running | [`repair`] |
 //! | running, waiting | the function answers, or calls `again` | compensating | [`ending`] |
 //! | running, waiting, paused | the saga is cancelled, or its deadline passes | compensating | [`advancing`] |
@@ -91,7 +91,7 @@
 //! - [`retries`] schedules the next attempt, [`retry_policy`] applies `.retry(…)`, and [`streaks`] reports failures.
 //! - [`remote_calls`] runs steps in other applications, and [`remote_answers`] records their answers.
 //! - [`signals`] reads awaited events and children, [`event_wait`] searches one stream, and [`rounds`] decides which
-//!   saga gets an event.
+//!   saga gets an event. [`missed_events`] pauses a saga that may miss one.
 //! - [`blocking`] pauses a saga, [`ending`] ends a run, and [`compensation`] records what a compensation has done.
 //!
 //! [`repair`]: super::operators::repair
@@ -105,6 +105,7 @@ mod ending;
 mod event_wait;
 mod finishing;
 mod injection;
+mod missed_events;
 mod new_plan;
 mod open_steps;
 mod planning;
@@ -133,7 +134,6 @@ use self::run::Run;
 use self::signals::Signals;
 use super::records::instance::Instance;
 use super::replay::function::Function;
-use super::waits::dropped_children::answer_holds_event;
 use super::{EventWaits, SagaRuntime};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Work;
@@ -239,23 +239,15 @@ impl Machine {
 
     /// Reads the events and the children that the saga waits for. The next [`advance`](Self::advance) records them.
     pub(super) async fn read_signals(&mut self, event_waits: &EventWaits) -> Result<(), Fault> {
-        // A child is *doubted* if the function has begun it a second time, and may have dropped its first answer.
-        // Report a lost event if that child had received one, and used it only for its answer.
-        while let Some(step) = self.run.signals.doubted_children.pop() {
-            let scheduler = &*self.run.scheduler;
-            let history = &self.run.saga.history;
-            let child = &history.step(step).plan.target;
-            if Box::pin(answer_holds_event(scheduler, child)).await?
-                && let Some(function) = &mut self.function
-            {
-                function.report_dropped(&scheduler.node, history, step);
-            }
+        if !self.run.signals.doubted_children.is_empty() {
+            Box::pin(self.check_doubted_children()).await?;
         }
 
         let saga = &mut self.run.saga;
         let function = self.function.as_deref_mut();
         let results = self.run.signals.read(&self.run.sagas, event_waits, saga, function).await?;
         self.attempts.results.extend(results);
+        self.pause_for_missed_events();
         Ok(())
     }
 

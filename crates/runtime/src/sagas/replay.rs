@@ -12,8 +12,8 @@
 //!   that step.
 //! - A request is **new** if it has claimed no step. A recorded step is **unclaimed** until a request claims it.
 //! - A **stand-in** is a recorded step that a request has claimed although their inputs differ.
-//! - A **trial** is an extra replay with a made-up or withheld result. It shows what the function would do then, and
-//!   neither runs nor records a step.
+//! - A **trial** is an extra replay with an early timer or a withheld result. It shows what the function would do then,
+//!   and neither runs nor records a step.
 //!
 //! The modules:
 //! - [`function`] is the replay itself.

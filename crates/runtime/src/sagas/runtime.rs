@@ -9,7 +9,6 @@ use super::hook::SagaHook;
 use super::operators::words::add_words_of_effect;
 use super::send_port::SendPort;
 use super::start::local_start::LocalStarts;
-use super::waits::dropped_children::LongChecks;
 use crate::base::metrics::{Family, FixedFamily, Metrics};
 use crate::calls::Calls;
 use crate::scheduler::Scheduler;
@@ -27,9 +26,6 @@ pub(crate) struct SagaRuntime {
     pub(super) metrics: SagaMetrics,
     /// New sagas that callers on this node have left in memory for their workers, which then need not load them.
     pub(super) local_starts: LocalStarts,
-    /// A child saga that skips an event checks whether an earlier child has received it and was then dropped (the
-    /// finding `saga-event-dropped`). The full check is costly, so this lists the events for which one has begun.
-    pub(super) long_checks: LongChecks,
     /// The id of this build, as it is written into the record of each wait for an event. It is computed by the first
     /// call of [`build_of_waits`](super::waits::event_waits::build_of_waits).
     pub(super) build_of_waits: OnceLock<u64>,
@@ -66,7 +62,6 @@ impl SagaRuntime {
                 done_steps: OnceLock::new(),
             },
             local_starts: LocalStarts::default(),
-            long_checks: LongChecks::default(),
             build_of_waits: OnceLock::new(),
         })
     }

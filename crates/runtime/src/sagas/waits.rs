@@ -18,17 +18,15 @@
 //! - [`searched`] remembers the parts of a stream that have no matching event.
 //! - [`unread_events`] keeps retention from forgetting an event that a waiting saga has not read yet.
 //!
-//! Warning about likely mistakes of the program:
+//! Finding the lost events for which a saga pauses:
 //!
 //! - [`dropped_events`] tracks the events that may be lost because a saga dropped the `Future` that received them.
-//! - [`dropped_children`] reports an event that was lost with a dropped child saga.
-//! - [`early_events`] warns if a saga receives an event from another application that is much older than the saga.
+//! - [`dropped_children`] finds an event that was lost with a dropped child saga.
 
 mod causes;
 pub(crate) mod cursors;
 pub(crate) mod dropped_children;
 pub(crate) mod dropped_events;
-pub(crate) mod early_events;
 pub(crate) mod event_waits;
 pub(crate) mod receipts;
 pub(crate) mod searched;

@@ -4,7 +4,7 @@
 //! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the send is due.
 
 use bytes::Bytes;
-use catga_core::{Offset, StreamName, payload_hash};
+use catga_core::{Offset, StreamName};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
@@ -125,8 +125,19 @@ impl SendRecord {
         !self.knows_tenants && self.context.tenant.is_none() && self.job.is_none()
     }
 
-    /// The [`Cause`] that this send passes on: to the saga that it begins, or to the sends that its handler makes.
+    /// The [`Cause`] that this send passes on to the sends that its handler makes, or to another application.
     pub(crate) fn cause_of_handler(&self) -> Cause {
+        let is_saga = false;
+        self.passed_cause(is_saga)
+    }
+
+    /// The [`Cause`] of the saga that this send begins.
+    pub(super) fn cause_of_saga(&self) -> Cause {
+        let is_saga = true;
+        self.passed_cause(is_saga)
+    }
+
+    fn passed_cause(&self, is_saga: bool) -> Cause {
         let mut recorded = self.cause.as_ref().or(self.series.as_deref());
         if recorded.is_some() && Failpoint::EventsSinceSend.is_active() {
             recorded = None;
@@ -141,23 +152,19 @@ impl SendRecord {
         // The *chain* is the sequence of subscribers, sends and sagas that has led here. Begin a new round (see
         // `series`) if this command has occurred in the chain before, or if the send has no `cause`.
         let is_new_in_chain = cause.add(&self.command.name);
-        if !is_new_in_chain || self.cause.is_none() {
-            // If this send has replaced an earlier one of the same name, `replaced` is the earlier send's cause.
-            // `begin_again` clears it, so restore it afterwards. Do not restore it if the command repeats in its chain:
-            // a named send that repeats itself always replaces its own predecessor.
-            let replaced = if is_new_in_chain { cause.replaced.take() } else { None };
-            cause.begin_again(None);
-            cause.replaced = replaced;
+        // A command that repeats in its chain is not postponed: a named send that repeats itself always replaces its
+        // own predecessor.
+        match cause.replaced.take() {
+            Some(first) if is_new_in_chain => {
+                cause.go_back_to(*first, &self.command.name, is_saga);
+                if self.cause.is_none() && !is_saga {
+                    cause.begin_again(None);
+                }
+            }
+            _ if !is_new_in_chain || self.cause.is_none() => cause.begin_again(None),
+            _ => {}
         }
         cause
-    }
-
-    /// A number that is equal for all sends of one [`series`](Self::series); `None` for a send outside a series.
-    pub(crate) fn series_id(&self) -> Option<u64> {
-        match (&self.series, self.sent_at) {
-            (Some(_), Some(sent_at)) => Some(sent_at ^ payload_hash(self.command.name.as_bytes())),
-            _ => None,
-        }
     }
 
     pub(super) fn policy(&self) -> StoredPolicy {

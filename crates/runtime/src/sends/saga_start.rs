@@ -68,8 +68,7 @@ pub(super) async fn begin_by_send(
         context: send.context.clone(),
         digest: (schemas.digest)(payload),
         events_from: send.sent_at,
-        cause: Some(send.cause_of_handler()),
-        series: send.series_id().unwrap_or_default(),
+        cause: Some(send.cause_of_saga()),
         id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,
         ..RunStart::default()

@@ -138,7 +138,7 @@ fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
 /// - If the command's handler sends the saga, the round begins when that handler runs. So each instalment gets a
 ///   payment of its own.
 /// - If the command is itself a saga of this application, the round begins at this transaction, for all these sends
-///   alike. So their sagas all get the same later event, which raises the finding `saga-event-shared`.
+///   alike. So their sagas all get the same later event.
 fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
     let mut first_dues = BTreeMap::new();
     let mut series = BTreeSet::new();

@@ -4,6 +4,7 @@ mod failures;
 mod given_when_then;
 mod golden;
 mod golden_contracts;
+mod next_all;
 mod orders;
 mod planted_bugs;
 mod sagas;

@@ -52,7 +52,7 @@ pub(crate) struct Refund {
 #[event(name = "moved", stream = Stock, key = sku)]
 pub(crate) struct Moved {
     sku: String,
-    pieces: i64,
+    pub(crate) pieces: i64,
 }
 
 pub(crate) fn moved(pieces: i64) -> Moved {

@@ -133,11 +133,6 @@ findings! {
         RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or jobs";
         /// The background work of a restored backup is [held](operating-sagas.md#health).
         RestoredJobsHeld = "restored-jobs-held" (), Cause, "The background work of a restored backup is held";
-        /// A saga waits for events that may be
-        /// [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up), or has [passed over an
-        /// event](../reference/saga-rules.md#which-events-a-saga-gets), also [across
-        /// applications](../reference/calls.md#the-events-of-a-called-saga).
-        SagaMissedEvents = "saga-missed-events" (), Day, "A saga may have missed an event";
         /// No running node has this [saga](backends.md#balanced-execution).
         SagaMissing = "saga-missing" (), Cause, "No node has the code of a saga";
         /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
@@ -256,16 +251,6 @@ findings! {
         /// A request has run as [two commands of one
         /// route](../reference/command-versions.md#routes-and-handlers-that-change), or with both a `Tx` and a `Saga`.
         RetryRanTwice = "retry-ran-twice" (command, other), Day, "A request has run twice";
-        /// A saga has [dropped an event](../reference/saga-rules.md#dropped-events) with a future that has lost a
-        /// `select`, or with a child that was timed out or cancelled.
-        SagaEventDropped = "saga-event-dropped" (command), Day, "A saga has dropped an event";
-        /// A saga has got a [copied event from before its beginning](../reference/calls.md#imports).
-        SagaEventEarly = "saga-event-early" (command), Day, "A saga has got an event from before its beginning";
-        /// Two sagas that one transaction has sent for different times get the [same
-        /// event](../reference/saga-rules.md#which-events-a-saga-gets).
-        SagaEventShared = "saga-event-shared" (command), Day, "Two sagas get the same event";
-        /// A run is too long for the search for [dropped events](../reference/saga-rules.md#dropped-events).
-        SagaEventsUnchecked = "saga-events-unchecked" (command), Day, "A saga is too long to be checked";
         /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
         /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
@@ -275,8 +260,6 @@ findings! {
         /// A `Tx` has read the [latest state](../guide/history.md#former-states) of an aggregate without `tx.load`, or
         /// has [read `States`](../guide/reading.md#deciding-by-a-list) without `tx.require`.
         StateUnguarded = "state-unguarded" (category), Day, "A handler has read a state without an append condition";
-        /// A [renamed step](../reference/saga-rules.md#renamed-steps) may have run twice.
-        StepInDoubt = "step-in-doubt" (command), Day, "A renamed step may have run twice";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), and a
         /// rebuild would repeat that.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";

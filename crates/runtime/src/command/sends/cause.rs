@@ -63,9 +63,9 @@ pub(crate) struct Cause {
     /// The original `version`, if `first_offset` is set.
     #[prost(uint64, tag = "8")]
     first_version: u64,
-    /// A named send replaces a waiting send of the same name, and so postpones it. If that has happened in this round,
-    /// this is the cause of the replaced send (the oldest, after several replacements). A saga does not get the events
-    /// between that older cause and its own. It only reports that it has missed them.
+    /// A named send replaces a waiting send of the same name, and so postpones it. In the record of such a send, this
+    /// is the cause of the replaced send (the oldest, after several replacements). When the send runs, it
+    /// [goes back](Self::go_back_to) to that cause.
     #[prost(message, optional, boxed, tag = "9")]
     pub(crate) replaced: Option<Box<Cause>>,
     /// Set if the chain began in another application or has passed through one. It describes the cause by wall-clock
@@ -76,6 +76,20 @@ pub(crate) struct Cause {
     /// failures then record no such event.
     #[prost(bool, tag = "11")]
     pub(crate) follows_failure: bool,
+    /// The last postponement of a send of the chain.
+    #[prost(message, optional, boxed, tag = "12")]
+    postponed: Option<Box<Postponement>>,
+}
+
+/// Where the command or the event is that has postponed a send. The fields are those of a [`Cause`].
+#[derive(Clone, PartialEq, Message)]
+struct Postponement {
+    #[prost(uint64, tag = "1")]
+    offset: u64,
+    #[prost(string, tag = "2")]
+    stream: String,
+    #[prost(uint64, tag = "3")]
+    version: u64,
 }
 
 /// The parts of a delivered event that [`Cause::of_delivery`] needs.
@@ -186,6 +200,47 @@ impl Cause {
         }
     }
 
+    /// Makes the cause of a postponed send of `command` begin at the cause of the `first` send of its name.
+    ///
+    /// A round begins at the postponement if the command has occurred in the first chain before. It also does unless
+    /// the command `is_saga`, since its handler may begin one saga for each instalment, and a payment must count once.
+    pub(crate) fn go_back_to(&mut self, first: Self, command: &str, is_saga: bool) {
+        let later = replace(self, first);
+        if !self.add(command) || !is_saga {
+            self.begin_again(later.offset);
+            self.stream.clone_from(&later.stream);
+            self.remote = later.remote;
+        }
+
+        // What the later chain has handled or received does not count.
+        for (name, version) in later.links {
+            let known = self.links.entry(name).or_default();
+            *known = version.max(*known);
+        }
+        for hash in later.commands {
+            if !self.commands.contains(&hash) {
+                self.commands.push(hash);
+            }
+        }
+        self.follows_failure = later.follows_failure;
+
+        let offset = later.offset.unwrap_or_default();
+        let postponement = Postponement { offset, stream: later.stream, version: later.version };
+        self.postponed = Some(Box::new(postponement));
+    }
+
+    pub(crate) const fn is_postponed(&self) -> bool {
+        self.postponed.is_some()
+    }
+
+    /// The offset of the last postponement, and the version of the event in `stream` that has caused it. That version
+    /// is zero if no event of `stream` has.
+    pub(crate) fn postponement(&self, stream: &str) -> Option<(u64, u64)> {
+        let postponed = self.postponed.as_ref()?;
+        let version = if postponed.stream == stream { postponed.version } else { 0 };
+        Some((postponed.offset, version))
+    }
+
     /// Makes the later sagas of the chain skip the events that one saga has received.
     ///
     /// `got` pairs each `EVENT STREAM` key (see `links`) with the version of the last such event that the saga
@@ -204,7 +259,7 @@ impl Cause {
     /// Makes the later sagas of the chain skip the events in `got`, which sagas of other applications have received.
     ///
     /// If `got` is incomplete (`is_unknown`), those sagas may have received any event between the wall times `since_ms`
-    /// and `now_ms`. Such events are *in doubt*: a later saga does not get them, and reports that. Only the events
+    /// and `now_ms`. Such events are *in doubt*: a later saga that waits for one of them pauses. Only the events
     /// after `now_ms` then count.
     pub(crate) fn skip_remote(&mut self, got: &GotEvents, since_ms: u64, now_ms: u64) {
         if got.is_empty() {
@@ -238,17 +293,15 @@ impl Cause {
         }
     }
 
-    /// The earliest offset from which events may matter. If a later round has begun, that is the start of the first
-    /// round. Otherwise it is the offset of the replaced send's cause, if there is one, or else the start of the chain.
+    /// The earliest offset from which events may matter: the start of the first round.
     pub(super) fn earliest(&self) -> Option<u64> {
-        let of_replaced = self.replaced.as_ref().and_then(|replaced| replaced.offset);
-        self.first_offset.or(of_replaced).or(self.offset)
+        self.first_offset.or(self.offset)
     }
 
-    /// True if a later round has begun, or a send was replaced. A saga then gets only some of the events since the
+    /// True if a later round has begun, or a send was postponed. A saga may then get only some of the events since the
     /// [`earliest`](Self::earliest) offset.
     pub(super) fn is_round(&self) -> bool {
-        self.first_offset.is_some() || self.replaced.is_some()
+        self.first_offset.is_some() || self.is_postponed()
     }
 
     /// A copy of the links: for each `EVENT STREAM`, the version up to which such events do not count.
@@ -289,17 +342,5 @@ impl Cause {
         let linked = names.iter().filter_map(|name| self.links.get(name).copied());
         let of_first_event = if self.stream == stream { self.version } else { 0 };
         linked.fold(of_first_event, u64::max)
-    }
-
-    /// Where a saga would have started to get events if its send had not been replaced: an offset, and a version of
-    /// `stream`.
-    ///
-    /// The parameters are those of [`version_in`](Self::version_in). Returns `None` if no send was replaced.
-    pub(crate) fn start_of_replaced(&self, stream: &str, names: &[String]) -> Option<(u64, u64)> {
-        let replaced = self.replaced.as_ref()?;
-        let offset = replaced.offset?;
-        let linked = names.iter().filter_map(|name| self.links.get(name).copied());
-        let version = linked.fold(replaced.version_in(stream, names), u64::max);
-        Some((offset, version))
     }
 }

@@ -19,13 +19,6 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
-    /// A stand-in identity for the sagas of a *series*. A series is one command that one transaction sends for several
-    /// due times, such as reminders after 1, 3 and 7 days. Like the sagas of a chain, its sagas record under this
-    /// identity which events they have received.
-    pub(crate) const fn of_series(series: u64) -> Self {
-        Self { offset: 0, stream_hash: 0, version: series, first_name: 0 }
-    }
-
     /// The name of the chain in the keys of records.
     pub(crate) fn key(self) -> String {
         format!("{:x}.{:x}.{:x}.{:x}", self.offset, self.stream_hash, self.version, self.first_name)

@@ -4,7 +4,7 @@
 //! has its own names. A send that would replace another command is refused, since that command would never run.
 //!
 //! The same check finds the [cause](super::cause) of each postponed send. If the new send begins a saga, that saga
-//! misses the events between the old cause and the new one. It needs the old cause to report them.
+//! gets the events since the old cause.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -6,7 +6,7 @@
 //!
 //! The offsets of one journal mean nothing in another journal. So a [`RemoteCause`] uses wall times to say from when
 //! events *count*, which means that the saga gets them. Where wall times cannot decide, an event is *in doubt*: the
-//! saga does not get it, and reports that.
+//! saga pauses until an operator decides.
 //!
 //! A *chain* is a sequence of subscribers, sends, calls and sagas, each of which leads to the next. A new *round*
 //! begins when a chain repeats itself, as with a command that sends itself each month.

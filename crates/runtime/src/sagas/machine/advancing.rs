@@ -109,9 +109,12 @@ impl Machine {
     /// before it. For example, a timer that was due at 10:00 completes before an event from 10:05.
     fn next_result(&mut self) -> Option<UnrecordedResult> {
         let run = &self.run;
-        let signal_time = self.attempts.results.front().and_then(|next| match &next.result {
-            Ok(StepResult::Event(event)) => Some(event.meta.at),
-            _ => run.signals.stream_ends.get(&next.step).copied(),
+        let signal_time = self.attempts.results.front().and_then(|next| {
+            let noted = run.signals.times.get(&next.step).copied();
+            match &next.result {
+                Ok(StepResult::Event(event)) => noted.or(Some(event.meta.at)),
+                _ => noted,
+            }
         });
         let earlier_timer =
             signal_time.and_then(|at| run.next_timer(Some(at), self.function.as_deref()));
@@ -158,13 +161,6 @@ impl Machine {
             self.run.plan_before_pause(&mut function);
         }
         let (answer, next_input) = planned?;
-
-        // If the function has ended without asking for some recorded step, check whether a release has renamed that
-        // step and so run it twice.
-        let has_ended = answer.is_some() || next_input.is_some();
-        if has_ended && !function.has_claimed_all() {
-            function.report_repeated(&self.run.scheduler.node, &self.run.saga.history);
-        }
 
         self.function = Some(function);
         match (answer, next_input) {

@@ -31,7 +31,7 @@ impl Machine {
         self.run.saga.record.block = Some(blocker);
         self.attempts.clear();
         self.remote_calls = RemoteCalls::default();
-        self.run.signals.stream_ends.clear();
+        self.run.signals.times.clear();
     }
 
     /// Blocks a saga whose previous worker has panicked or has ended the process.

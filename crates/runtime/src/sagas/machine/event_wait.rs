@@ -10,8 +10,9 @@ use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;
 use crate::command::stored::read;
 use crate::sagas::EventWaits;
-use crate::sagas::records::event::{EventCursor, Plan};
+use crate::sagas::records::event::{EventCursor, MissedEvents, Plan};
 use crate::sagas::records::instance::Instance;
+use crate::sagas::records::record::Blocker;
 use crate::sagas::waits::event_waits::{WaitRecord, wait_key};
 use crate::sagas::waits::searched::Search;
 
@@ -34,6 +35,20 @@ pub(super) struct EventWait<'a> {
     pub(super) matches: fn(&RecordedEvent) -> bool,
     /// The wait sees only the events after this position. Usually it is the last matching event that the saga received.
     pub(super) cursor: EventCursor,
+    /// True if the program lets the wait go on without an event that is in doubt.
+    pub(super) may_miss_events: bool,
+}
+
+/// What a wait finds in its stream.
+#[allow(
+    clippy::large_enum_variant,
+    reason = "it is only returned, and most searches find an event"
+)]
+pub(super) enum NextEvent {
+    Found(RecordedEvent),
+    /// The saga must pause, since it is unclear whether an event is meant for it.
+    InDoubt(Box<Blocker>),
+    Absent,
 }
 
 /// The end of an awaited stream.
@@ -120,7 +135,7 @@ impl EventWait<'_> {
             return Ok(None);
         }
 
-        let (code, what) = if self.forgotten_at().await?.is_some() {
+        let (code, what) = if self.gap().await?.is_some() {
             (FaultCode::Forgotten, "has ended, and its earlier events are forgotten")
         } else {
             (FaultCode::StreamEnded, "has ended without the awaited event")
@@ -129,33 +144,34 @@ impl EventWait<'_> {
         Ok(Some(StreamEnd { offset, at, fault }))
     }
 
-    /// True if events that might have matched were forgotten before the wait was recorded.
+    /// The events that might have matched, if they were forgotten before the wait was recorded.
     ///
     /// That cannot happen afterwards, since a recorded wait keeps retention from forgetting its events.
-    pub(super) async fn began_too_late(&self) -> Result<bool, Fault> {
+    pub(super) async fn forgotten_before_wait(&self) -> Result<Option<MissedEvents>, Fault> {
         // The usual case, which needs no read: all forgotten events of the journal lie before the cursor.
         if self.node.journal.forgotten_upto().0 < self.cursor.offset.max(1) {
-            return Ok(false);
+            return Ok(None);
         }
-        let Some(forgotten_at) = self.forgotten_at().await? else { return Ok(false) };
+        let Some((forgotten_at, kept)) = self.gap().await? else { return Ok(None) };
 
         let key = wait_key(self.stream.as_str(), self.step, &self.saga.id);
-        let Some((offset, record)) = read::<WaitRecord>(&*self.node.journal, &key).await? else {
-            return Ok(true);
-        };
-        let waits_since = record.since.unwrap_or(offset.0);
-        Ok(waits_since > forgotten_at.0)
+        let record = read::<WaitRecord>(&*self.node.journal, &key).await?;
+        let waits_since = record.map(|(offset, record)| record.since.unwrap_or(offset.0));
+        let is_late = waits_since.is_none_or(|since| since > forgotten_at.0);
+
+        let last = EventCursor { offset: kept.offset.0, version: kept.version - 1 };
+        Ok(is_late.then_some(MissedEvents { first: None, last }))
     }
 
     /// If retention has forgotten some of the stream's events after the cursor, returns the offset of the effect that
-    /// did so. Otherwise returns `None`.
-    async fn forgotten_at(&self) -> Result<Option<Offset>, Fault> {
+    /// did so, and the first event that it has kept.
+    async fn gap(&self) -> Result<Option<(Offset, KeptFrom)>, Fault> {
         let Some(mark) = self.node.journal.record(&KeptFrom::key(&self.stream)).await? else {
             return Ok(None);
         };
-        let has_gap_after_cursor = KeptFrom::decode(&mark.value).is_some_and(|kept| {
+        let kept = KeptFrom::decode(&mark.value).filter(|kept| {
             kept.offset.0 >= self.cursor.offset && kept.version > self.cursor.version + 1
         });
-        Ok(has_gap_after_cursor.then_some(mark.offset))
+        Ok(kept.map(|kept| (mark.offset, kept)))
     }
 }

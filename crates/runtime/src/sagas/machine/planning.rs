@@ -5,8 +5,8 @@
 //! to begin: the record of its wait for an event, the start of its child saga, or the name of the other application
 //! that runs it.
 
-use catga_core::EncodedCommand;
 use catga_core::saga::{Action, RequestId, StepRequest};
+use catga_core::{Due, EncodedCommand};
 use catga_journal::failpoints::Failpoint;
 
 use super::attempts::Attempts;
@@ -27,22 +27,6 @@ impl Run {
     /// Records the steps that the function has dropped, and those that it has asked for. Returns the input of the next
     /// run if the function has called `again`.
     pub(super) fn plan_requests(
-        &mut self,
-        function: &mut Function,
-        attempts: &mut Attempts,
-    ) -> Result<Option<StoredCommand>, Blocker> {
-        // A replay assumes that steps with the same wall time were planned together. So if another release has planned
-        // an open step at the current time, move the time of the new plans a few milliseconds ahead.
-        let actual_wall = self.now.wall;
-        if !function.new.is_empty() {
-            self.now.wall = function.time_of_batch(actual_wall, &self.saga.history);
-        }
-        let planned = self.plan_batch(function, attempts);
-        self.now.wall = actual_wall;
-        planned
-    }
-
-    fn plan_batch(
         &mut self,
         function: &mut Function,
         attempts: &mut Attempts,
@@ -70,9 +54,19 @@ impl Run {
             }
         }
 
+        if self.saga.history.dropped_events.may_have_doubts() {
+            function.check_dropped_events(&self.saga.history)?;
+            // Only a child's history shows whether it has received an event. Loading it is async, so the requests wait
+            // until `Machine::read_signals` has done that.
+            self.signals.doubted_children = function.doubted_children(&self.saga.history);
+            if !self.signals.doubted_children.is_empty() {
+                self.signals.is_unread = true;
+                return Ok(None);
+            }
+        }
+
         while let Some((id, request)) = function.new.pop_first() {
             if let Action::Again(input) = &request.action {
-                self.report_events_dropped_in_run(function);
                 return self.next_input(input).map(Some).map_err(Blocker::by_code);
             }
             self.plan_request(function, id, request).map_err(Blocker::by_code)?;
@@ -112,7 +106,6 @@ impl Run {
     ) -> Result<(), String> {
         let mut plan = self.new_plan(&request, function)?;
         plan.ids = function.ids.take_new();
-        self.check_repeated_wait(&plan, function);
 
         // Name this build in the saga's record if it has planned all steps of the run. Otherwise name no build.
         let step = self.saga.history.steps.len() as u32;
@@ -123,36 +116,6 @@ impl Run {
         self.bind_step(step, &request);
         function.bind(id, request, step, &self.saga.history);
         Ok(())
-    }
-
-    /// Checks for a lost event if `plan` repeats an earlier wait, and the function may have dropped that wait's result.
-    ///
-    /// For example, a `join` receives `Paid` and then loses a `select`. A second wait for `Paid` does not get that
-    /// event.
-    fn check_repeated_wait(&mut self, plan: &Plan, function: &mut Function) {
-        if plan.kind().is_wait()
-            && let Some(earlier) = self.saga.history.dropped_events.repeated_by(plan)
-        {
-            if plan.kind() == StepKind::Event {
-                function.report_dropped(&self.scheduler.node, &self.saga.history, earlier);
-            } else {
-                // Only the earlier child's history shows whether it had received an event. Loading that history is
-                // async, so leave the check to `Machine::read_signals`.
-                self.signals.doubted_children.push(earlier);
-                self.signals.is_unread = true;
-            }
-        }
-    }
-
-    /// Checks each event that the function may have dropped, before `again` ends the run. The next run does not get
-    /// these events either.
-    fn report_events_dropped_in_run(&self, function: &mut Function) {
-        let history = &self.saga.history;
-        for wait in history.dropped_events.in_doubt() {
-            if history.step(wait).plan.kind() == StepKind::Event {
-                function.report_dropped(&self.scheduler.node, history, wait);
-            }
-        }
     }
 
     /// Stops the work of an open step: drops its attempt and its failures, and removes its wait or cancels its child.
@@ -172,8 +135,8 @@ impl Run {
 
     /// Continues a recorded step that has no result yet. A replay has matched the function's `request` to this step.
     ///
-    /// The step is planned again in two cases. A new release may ask for a step that was abandoned, or it may have
-    /// another kind of handler for the step's command.
+    /// The step is planned again in three cases. A new release may ask for a step that was abandoned, it may have
+    /// another kind of handler for the step's command, or it may have moved a wait into a `next_all` with a time limit.
     fn resume(&mut self, step: u32, request: &StepRequest) -> Result<(), String> {
         let recorded = self.saga.history.step(step);
         let kind = match recorded.plan.kind() {
@@ -188,11 +151,16 @@ impl Run {
         };
         self.signals.is_unread |= kind.is_wait();
 
-        if recorded.is_abandoned || kind != recorded.plan.kind() {
+        let is_in_group =
+            matches!(&request.action, Action::Event(matcher) if matcher.group.is_some());
+        let added_limit = request.within.filter(|_| is_in_group && recorded.plan.due.is_none());
+        if recorded.is_abandoned || kind != recorded.plan.kind() || added_limit.is_some() {
             // Clear `is_queued` for a child. The flag delays the time limit until the first attempt, and a child has no
             // attempts, so its limit would never begin.
             let is_queued = recorded.plan.is_queued && kind != StepKind::Child;
-            let plan = Plan { kind: kind.into(), is_queued, ..recorded.plan.clone() };
+            let added_due = added_limit.map(|within| self.now.time_of(Due::After(within)));
+            let due = recorded.plan.due.or(added_due);
+            let plan = Plan { kind: kind.into(), is_queued, due, ..recorded.plan.clone() };
             self.record_plan(step, plan, request);
         }
 

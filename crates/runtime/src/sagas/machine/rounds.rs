@@ -6,9 +6,8 @@
 //! - A *chain* is all work that goes back to one first cause: here, the sends and the sagas of all months.
 //! - Each repetition begins a *round* of the chain. An event from before a saga's round is *early* for that saga.
 //! - A *family* is a saga without a parent, with its descendants. It counts as one receiver of events.
-//! - A *series* is the sagas that one transaction has scheduled for different times, such as in 1, 3 and 7 days. They
-//!   are one round, so all of them get the same event. That is right for reminders but wrong for instalments, so a
-//!   shared event raises a finding.
+//! - The sagas that one transaction has scheduled for different times, such as in 1, 3 and 7 days, are one round. So
+//!   all of them get the same event.
 //!
 //! A saga gets an early event only if no other family of its chain has received it. Three sources show which events
 //! were received:
@@ -21,11 +20,11 @@
 //!
 //! [`next_event`] applies the rule. [`result_search`] searches the recorded results, with the cache in
 //! [`result_index`]. [`before_start`] finds the earlier events for a saga whose chain began in another application.
-//! [`replaced_send`] reports the events that a saga misses because its send was postponed.
+//! [`postponed`] finds the events that are in doubt because the saga's job was postponed.
 
 mod before_start;
 mod next_event;
-mod replaced_send;
+mod postponed;
 mod result_index;
 mod result_search;
 

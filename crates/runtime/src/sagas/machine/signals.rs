@@ -1,11 +1,14 @@
 //! Tracks the *signals* that a saga waits for: events in streams, and the ends of its children.
 //!
 //! A wake-up does not say which signal has arrived, so the saga has to look in the journal. This file keeps the index
-//! of the waits, and knows when a read is needed. [`reading`] does that read, and [`renewal`] rewrites the wait records
-//! that another build has written.
+//! of the waits, and knows when a read is needed. [`reading`] does that read, and [`searching`] its search of streams.
+//! [`groups`] holds back the events of an incomplete `next_all`, and [`renewal`] rewrites the wait records that another
+//! build has written.
 
+mod groups;
 mod reading;
 mod renewal;
+mod searching;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +17,7 @@ use catga_core::{Offset, Timestamp, payload_hash};
 
 use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::instance::Instance;
+use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::replay::function::Function;
 use crate::sagas::waits::cursors::CursorRecords;
@@ -36,13 +40,17 @@ pub(crate) struct Signals {
     held: Vec<u32>,
     /// True if two steps have waited for the same type of event under different names, as after the event was renamed.
     has_aliases: bool,
-    /// For each wait that ends in a fault, the time of the cause: the end of the awaited stream, or an event that the
-    /// saga may not read because it belongs to another tenant. This time decides whether the fault or a timer comes
-    /// first.
-    pub(super) stream_ends: BTreeMap<u32, Timestamp>,
-    /// The steps of children whose answer the function may have dropped before it began the same child again. The next
+    /// The time that decides whether the result of a wait or a timer comes first, unless it is that of the wait's own
+    /// event. For a fault it is the time of the cause: the end of the awaited stream, or an event of another tenant.
+    /// For a wait of a `next_all` it is the time of the group's last event.
+    pub(super) times: BTreeMap<u32, Timestamp>,
+    /// The steps of children whose answer the function may have dropped, and that it wants to begin again. The next
     /// read checks whether such an answer held an event, which is then lost.
     pub(super) doubted_children: Vec<u32>,
+    /// Set by a read if a wait may miss an event.
+    pub(super) blocker: Option<Box<Blocker>>,
+    /// Set by a read to the step of an awaited child that is paused because it may miss an event.
+    pub(super) paused_child: Option<u32>,
 }
 
 /// One wait. The order of the fields keeps the waits for the same event together, with the earliest step first.
@@ -76,8 +84,10 @@ impl Signals {
             read_at: now,
             held: Vec::new(),
             has_aliases: false,
-            stream_ends: BTreeMap::new(),
+            times: BTreeMap::new(),
             doubted_children: Vec::new(),
+            blocker: None,
+            paused_child: None,
         }
     }
 

@@ -9,6 +9,7 @@
 //! | `retry` | the saga is paused or stuck | tries again |
 //! | `skip` | a step or a compensation blocks it | goes on without that step or compensation |
 //! | `accept` | a release has changed a recorded step | uses the recorded step for the changed one |
+//! | `skip`, `accept` | the saga may miss an event | goes on without the event, or gets it |
 //! | `replace` | the saga is stuck | runs another command as the compensation |
 //!
 //! [`retry_blocked_by_code`] needs no operator. It retries the sagas that a new release may be able to run.
@@ -44,6 +45,7 @@ impl SagaHandle<'_> {
     /// - A failing step ends with the fault `step-timed-out`.
     /// - If a release has changed the input or the name of a recorded step, the recorded step stays as it is. What the
     ///   function asks for instead runs as a new step.
+    /// - If the saga may miss an event, it goes on without that event.
     ///
     /// # Errors
     /// `wrong-state` if no step blocks the saga.
@@ -55,9 +57,8 @@ impl SagaHandle<'_> {
             if is_stuck {
                 return Ok(SagaChange::CompensationSkipped(()));
             }
-            let is_changed_step = block.digest.is_some() || block.name.is_some();
-            if is_changed_step {
-                return Ok(SagaChange::StepSkipped(()));
+            if let Some(change) = block.skipping() {
+                return Ok(change);
             }
             let message = format!("an operator has skipped the step: {}", block.reason);
             Ok(SagaChange::Completed(StoredResult::of_fault(FaultCode::StepTimedOut, &message)))
@@ -66,10 +67,10 @@ impl SagaHandle<'_> {
     }
 
     /// Declares that a step is still the same as the recorded one, although a release has changed its input, name or
-    /// command.
+    /// command. If the saga may miss an event, gives it that event.
     ///
     /// # Errors
-    /// `wrong-state` if the saga is not paused by such a change.
+    /// `wrong-state` if the saga is not paused by such a change or event.
     pub async fn accept(&self) -> Result<(), Fault> {
         let change = |block: &Blocker, _| block.acceptance().ok_or("no changed input blocks it");
         self.repair("accept", &change).await

@@ -55,7 +55,7 @@ pub(crate) struct SagaEvent {
     /// `None` if the kind of the change is unknown.
     #[prost(
         oneof = "SagaChange",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24, 25, 26"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 24, 25, 26, 28, 29"
     )]
     pub(crate) change: Option<SagaChange>,
     /// Set only in the `Ended` event. Events from before the retention of sagas lack it.
@@ -65,6 +65,10 @@ pub(crate) struct SagaEvent {
     /// has requested the change.
     #[prost(message, optional, boxed, tag = "20")]
     pub(crate) note: Option<Box<Note>>,
+    /// True if the saga pauses for an event that its function [drops](crate::sagas::waits::dropped_events) at this
+    /// change. False for a change that drops nothing, and in the events of releases that only warned.
+    #[prost(bool, tag = "27")]
+    pub(crate) checks_drops: bool,
 }
 
 /// What has happened to a saga. "The step" is the one that [`SagaEvent::step`] names.
@@ -133,7 +137,31 @@ pub(crate) enum SagaChange {
     /// An operator has skipped the step. If the function later asks for such a step with another input, a replay treats
     /// that request as a separate step.
     #[prost(message, tag = "16")]
-    StepSkipped(()),
+    StepSkipped(Skip),
+    /// An operator has decided that the saga gets these events. The step is a wait for their type and stream.
+    #[prost(message, tag = "28")]
+    EventsAccepted(MissedEvents),
+    /// An operator has decided that the saga goes on without these events.
+    #[prost(message, tag = "29")]
+    EventsSkipped(MissedEvents),
+}
+
+/// What an operator has decided by skipping a recorded step.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Skip {
+    /// The [identity](Plan::identity) of the request that runs as a separate step. It then counts as added.
+    #[prost(fixed64, optional, tag = "1")]
+    pub(crate) added: Option<u64>,
+}
+
+/// A stretch of a stream, whose events of the awaited type a saga may miss.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct MissedEvents {
+    /// `None` if the events are forgotten.
+    #[prost(message, optional, tag = "1")]
+    pub(crate) first: Option<EventCursor>,
+    #[prost(message, required, tag = "2")]
+    pub(crate) last: EventCursor,
 }
 
 /// The start of a run: its input, and what it inherits from its caller, its parent or the previous run.
@@ -173,10 +201,7 @@ pub(crate) struct RunStart {
     /// it.
     #[prost(string, optional, tag = "10")]
     pub(crate) family: Option<String>,
-    /// Identifies a series: sagas that one transaction has sent with different due times, such as instalments. Their
-    /// children have the same value. Zero for all other sagas.
-    #[prost(fixed64, tag = "11")]
-    pub(crate) series: u64,
+    // Stored events may have the tag 11, which is no longer read.
     /// The salt of `saga.id` if there is no `id_key`; zero means no salt. Later runs and children inherit it.
     #[prost(fixed64, tag = "12")]
     pub(crate) id_salt: u64,
@@ -186,6 +211,10 @@ pub(crate) struct RunStart {
     /// The secret key of `saga.id`. Later runs and children inherit it.
     #[prost(message, optional, tag = "14")]
     pub(crate) id_key: Option<EncodedKey>,
+    /// False if a release has begun the run that only warned of missed events and of removed steps. Such a run may have
+    /// gone on without them, and does not pause for them now.
+    #[prost(bool, tag = "15")]
+    pub(crate) is_strict: bool,
 }
 
 /// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.
@@ -223,7 +252,13 @@ impl SagaEvent {
     }
 
     pub(crate) fn new(at: Timestamp, step: u32, change: SagaChange) -> Self {
-        Self { at_ms: at.as_millis(), step, change: Some(change), summary: None, note: None }
+        let checks_drops = match &change {
+            SagaChange::Abandoned(()) => true,
+            SagaChange::Completed(result) => !result.is_success(),
+            _ => false,
+        };
+        let at_ms = at.as_millis();
+        Self { at_ms, step, change: Some(change), summary: None, note: None, checks_drops }
     }
 
     /// Encodes the event for the journal.
@@ -264,7 +299,9 @@ impl SagaChange {
             Self::CompensationReplaced(_) => "catga.saga.compensation-replaced",
             Self::InputAccepted(_) => "catga.saga.input-accepted",
             Self::RenameAccepted(_) => "catga.saga.rename-accepted",
-            Self::StepSkipped(()) => "catga.saga.step-skipped",
+            Self::StepSkipped(_) => "catga.saga.step-skipped",
+            Self::EventsAccepted(_) => "catga.saga.events-accepted",
+            Self::EventsSkipped(_) => "catga.saga.events-skipped",
         }
     }
 }
@@ -272,5 +309,12 @@ impl SagaChange {
 impl EventCursor {
     pub(crate) fn of(meta: &EventMeta) -> Self {
         Self { offset: meta.position.offset.0, version: meta.version }
+    }
+}
+
+impl MissedEvents {
+    /// The stretch that has only `event`.
+    pub(crate) const fn only(event: EventCursor) -> Self {
+        Self { first: Some(event), last: event }
     }
 }

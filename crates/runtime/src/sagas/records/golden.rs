@@ -8,7 +8,7 @@ use catga_core::{Context, FaultCode, StreamName, Timestamp};
 use prost::Message;
 use uuid::Uuid;
 
-use super::event::{Plan, RunStart, SagaChange, SagaEvent};
+use super::event::{EventCursor, MissedEvents, Plan, RunStart, SagaChange, SagaEvent, Skip};
 use super::record::{Blocker, SagaRecord};
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::command::sends::Cause;
@@ -34,7 +34,6 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!((chain.offset, chain.version_in("order/1")), (5, 2));
     let receipt = read::<Receipt>(b"\x0a\x04\x08\x05\x10\x02\x11\x07\0\0\0\0\0\0\0");
     assert_eq!((receipt.event.offset, receipt.event.version, receipt.family), (5, 2, 7));
-    assert_eq!(RunStart::decode(&b"\x59\x07\0\0\0\0\0\0\0"[..]).map(|start| start.series), Ok(7));
     let origin = read::<Blocker>(b"\x3a\x06\x08\x09\x12\x02no").origin.expect("an origin");
     assert_eq!((origin.at_ms, origin.code.as_deref()), (9, Some("no")));
     let noted = read::<SagaEvent>(b"\xa2\x01\x0d\x08\x02\x12\x02no\x18\x09\x22\x03ann");
@@ -43,6 +42,38 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     assert_eq!(note.operator.as_deref(), Some("ann"));
     let linked = read::<Cause>(b"\x2a\x10\x0a\x0cpaid order/1\x10\x07");
     assert_eq!(linked.version_in("order/1", &["paid order/1".to_owned()]), 7);
+}
+
+#[test]
+fn pauses_for_events_and_their_repairs_keep_their_meaning() {
+    assert_eq!(RunStart::decode(&b"\x78\x01"[..]).map(|start| start.is_strict), Ok(true));
+    assert!(read::<SagaEvent>(b"\xd8\x01\x01").checks_drops);
+    assert_eq!(read::<Blocker>(b"\x81\x01\x07\0\0\0\0\0\0\0").request, Some(7));
+
+    let event = EventCursor { offset: 5, version: 2 };
+    let missed = MissedEvents::only(event);
+    let blocker = read::<Blocker>(b"\x88\x01\x01\x92\x01\x06\x12\x04\x08\x05\x10\x02");
+    assert!(blocker.is_by_event);
+    assert_eq!(blocker.missed.as_deref(), Some(&MissedEvents { first: None, ..missed }));
+
+    let changes: [(&[u8], _); 4] = [
+        (b"\x82\x01\x00", SagaChange::StepSkipped(Skip { added: None })),
+        (b"\x82\x01\x09\x09\x07\0\0\0\0\0\0\0", SagaChange::StepSkipped(Skip { added: Some(7) })),
+        (
+            b"\xe2\x01\x0c\x0a\x04\x08\x05\x10\x02\x12\x04\x08\x05\x10\x02",
+            SagaChange::EventsAccepted(missed),
+        ),
+        (
+            b"\xea\x01\x0c\x0a\x04\x08\x05\x10\x02\x12\x04\x08\x05\x10\x02",
+            SagaChange::EventsSkipped(missed),
+        ),
+    ];
+    for (stored, change) in changes {
+        assert_eq!(read::<SagaEvent>(stored).change, Some(change));
+    }
+
+    let postponed = read::<Cause>(b"\x62\x07\x08\x05\x12\x01a\x18\x02");
+    assert_eq!(postponed.postponement("a"), Some((5, 2)));
 }
 
 #[test]

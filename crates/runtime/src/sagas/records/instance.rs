@@ -126,10 +126,11 @@ impl Instance {
         &mut self,
         at: Timestamp,
         step: u32,
-        change: SagaChange,
+        mut change: SagaChange,
         note: Option<Box<Note>>,
     ) {
-        if let SagaChange::Began(began) = &change {
+        if let SagaChange::Began(began) = &mut change {
+            began.is_strict = true;
             self.record.run_start = self.record.version;
             self.record.digest = began.digest;
             self.record.began_ms = at.as_millis();
@@ -139,7 +140,7 @@ impl Instance {
         let received_event =
             if let SagaChange::Completed(result) = &change { result.event } else { None };
 
-        let event = SagaEvent { at_ms: at.as_millis(), step, change: Some(change), summary, note };
+        let event = SagaEvent { summary, note, ..SagaEvent::new(at, step, change) };
         let bytes = self.append(&event);
         let history = &mut self.history;
         history.apply_sized(bytes, event).expect("a new event is about a planned step");

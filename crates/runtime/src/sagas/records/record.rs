@@ -15,10 +15,11 @@
 //! several states: a saga that replies and has nothing to compensate ends at once.
 
 use catga_core::payload_hash;
+use catga_core::saga::StepRequest;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::event::{Plan, SagaChange};
+use super::event::{MissedEvents, Plan, SagaChange, Skip};
 use crate::base::error_texts::shortened;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::time::{Clock, Time};
@@ -124,6 +125,15 @@ pub(crate) struct Blocker {
     /// rehearsal, the test replay of all open sagas.
     #[prost(bool, tag = "15")]
     pub(crate) is_by_crash: bool,
+    /// The [identity](Plan::identity) of the request that `sagas skip` lets run as a separate step.
+    #[prost(fixed64, optional, tag = "16")]
+    pub(crate) request: Option<u64>,
+    /// True if the saga or its child may miss an event. The parent of such a saga pauses too, rather than time it out.
+    #[prost(bool, tag = "17")]
+    pub(crate) is_by_event: bool,
+    /// The events in question, if `step` is a wait for them.
+    #[prost(message, optional, boxed, tag = "18")]
+    pub(crate) missed: Option<Box<MissedEvents>>,
 }
 
 /// When and by which error a saga was blocked.
@@ -149,6 +159,21 @@ impl Blocker {
         Self { reason: shortened(reason), step: Some(step), ..Self::default() }
     }
 
+    /// A blocker for a saga that may miss an event.
+    pub(crate) fn by_event(reason: impl AsRef<str>) -> Self {
+        Self { is_by_event: true, ..Self::by_code(reason) }
+    }
+
+    /// Lets an operator accept or skip the `missed` events, which have the type and the stream of the step `wait`.
+    pub(crate) fn missing(self, wait: u32, missed: MissedEvents) -> Self {
+        Self { missed: Some(Box::new(missed)), ..self.at(wait) }
+    }
+
+    /// Lets an operator's skip declare `request` as a separate step.
+    pub(crate) fn of_request(self, request: &StepRequest) -> Self {
+        Self { request: Some(Plan::identity_of(request)), ..self }
+    }
+
     /// Lets an operator skip `step`.
     pub(crate) fn at(self, step: u32) -> Self {
         Self { step: Some(step), ..self }
@@ -165,8 +190,21 @@ impl Blocker {
         self
     }
 
-    /// The change that `sagas accept` records; `None` if there is no changed name or input to accept.
+    /// The change that `sagas skip` records if the function and the recorded steps disagree, or an event is in doubt.
+    /// `None` if a step is failing.
+    pub(crate) fn skipping(&self) -> Option<SagaChange> {
+        if let Some(missed) = &self.missed {
+            return Some(SagaChange::EventsSkipped(**missed));
+        }
+        let is_in_doubt = self.digest.is_some() || self.name.is_some() || self.is_by_event;
+        is_in_doubt.then_some(SagaChange::StepSkipped(Skip { added: self.request }))
+    }
+
+    /// The change that `sagas accept` records; `None` if there is no changed name or input, and no event, to accept.
     pub(crate) fn acceptance(&self) -> Option<SagaChange> {
+        if let Some(missed) = &self.missed {
+            return missed.first.is_some().then_some(SagaChange::EventsAccepted(**missed));
+        }
         if let Some(name) = &self.name
             && self.asked.is_none()
         {

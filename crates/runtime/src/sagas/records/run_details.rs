@@ -176,7 +176,9 @@ impl RunDetails {
         let operator = event.note.as_ref().and_then(|note| note.operator.as_ref());
         let action = match change {
             SagaChange::Retried(()) => "retry",
-            SagaChange::CompensationSkipped(()) | SagaChange::StepSkipped(()) => "skip",
+            SagaChange::CompensationSkipped(()) | SagaChange::StepSkipped(_) => "skip",
+            SagaChange::EventsSkipped(_) => "skip",
+            SagaChange::EventsAccepted(_) => "accept",
             // Skipping a step that keeps failing completes it with a fault.
             SagaChange::Completed(_) if operator.is_some() => "skip",
             SagaChange::InputAccepted(_) | SagaChange::RenameAccepted(_) => "accept",

@@ -69,6 +69,11 @@ pub(crate) struct RunHistory {
     /// The waits whose event may be lost: the wait has received it, but the function may then have dropped the future
     /// around the wait, as when a `join` loses a `select`.
     pub(crate) dropped_events: DroppedEvents,
+    /// For each [cursor](super::event::Plan::cursor_name), the version up to which an operator has given the saga the
+    /// events that it would have missed.
+    pub(crate) accepted_events: BTreeMap<String, u64>,
+    /// The [identities](RecordedStep::identity) of the requests that an operator has declared as separate steps.
+    pub(crate) added_steps: BTreeSet<u64>,
     /// The number of steps with each [identity](RecordedStep::identity).
     steps_by_identity: BTreeMap<u64, u32>,
     /// The last step that has sent each command, by the hash of the command's name.

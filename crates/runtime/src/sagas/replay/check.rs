@@ -17,8 +17,8 @@ use crate::sagas::records::upcast::{current_result, result_in_doubt};
 
 /// Checks that this build can continue `saga`. The error is the reason why the saga would be blocked.
 ///
-/// Some changes are only suspected, and block nothing. Suspected renames of steps and ids are put into `warnings`, and
-/// suspected renames of fields are passed to `report_field`.
+/// What may pause the saga later, depending on results that it does not have yet, is put into `warnings`. Suspected
+/// renames of fields are passed to `report_field`.
 pub(crate) fn check(
     catalog: &Arc<Catalog>,
     saga: &Instance,
@@ -38,14 +38,27 @@ pub(crate) fn check(
 
     let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
     function.claims = Some(Vec::new());
-    function.replay(history).map_err(|block| block.reason)?;
+    let answer = function.replay(history).map_err(|block| block.reason)?;
+    function.check_dropped_events(history).map_err(|block| block.reason)?;
 
     for claim in function.claims.iter().flatten() {
         if let Some(finding) = result_in_doubt(history, claim.step, &claim.request) {
             report_field(finding);
         }
     }
-    *warnings = function.suspected_renames(history);
+
+    warnings.clear();
+    if !function.has_ended(answer.as_ref()) {
+        warnings.extend(function.foresee_renames(history)?);
+        warnings.extend(function.foresee_renamed_id(history));
+        warnings.extend(function.former_drop(history));
+    }
+    if let Some(number) = function.reordered {
+        warnings.push(format!(
+            "the function asks for the step `{}` with a list in another order, and gets the recorded result",
+            history.step(number).plan.label()
+        ));
+    }
 
     check_next_steps(catalog, &function, history)
 }

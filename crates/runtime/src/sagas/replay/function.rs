@@ -8,17 +8,15 @@
 //! The [parent module](super) defines the terms *request*, *claim*, *new*, *stand-in* and *trial*. The children of this
 //! module extend [`Function`]:
 //! - [`matching`] decides which recorded step each request claims.
-//! - [`trials`] runs extra replays with made-up results.
+//! - [`trials`] runs extra replays.
 //!
 //! These pause a saga after a release has changed its function:
 //! - [`mismatches`] finds requests that plainly conflict with a recorded step.
-//! - [`renames`] finds steps that were renamed or replaced.
+//! - [`renames`] finds new steps that may be recorded ones under another name.
 //! - [`shifts`] finds steps that have swapped their names.
 //! - [`renamed_ids`] finds a changed name in `saga.id`.
 //!
-//! These only warn:
-//! - [`suspicions`] reports changes that may be renames.
-//! - [`drops`] reports events that the function has received and then dropped.
+//! [`drops`] pauses a saga that waits again for an event which its function has received and then dropped.
 
 mod drops;
 mod matching;
@@ -26,7 +24,6 @@ mod mismatches;
 mod renamed_ids;
 mod renames;
 mod shifts;
-mod suspicions;
 mod trials;
 
 use std::cmp::Reverse;
@@ -96,18 +93,12 @@ pub(crate) struct Function {
     /// True if this build has planned all steps of the run. The function is then unchanged, and must ask for all of
     /// them again in a replay.
     is_same_build: bool,
-    /// The unclaimed steps that the function will still ask for, as a trial has shown. They were not renamed.
-    asked_later: BTreeSet<u32>,
-    /// The highest `Completion::order` (position among the run's results) that the function has got so far.
-    latest_result: Option<u32>,
-    /// What `latest_result` was when the function made the first of the requests in `new`.
-    result_before_new: Option<u32>,
 
-    // Rehearsals, trials and warnings.
+    // Rehearsals and trials.
     /// All claims so far. Collecting them clones each request, so this is `None` except in a rehearsal (`check.rs`).
     pub(super) claims: Option<Vec<Claim>>,
     /// The first step whose request differs from the recorded input only in the order of a list.
-    reordered: Option<u32>,
+    pub(super) reordered: Option<u32>,
     /// In a trial, a step whose recorded result the function does not get.
     withheld: Option<u32>,
     drop_trials: DropTrials,
@@ -186,9 +177,6 @@ impl Function {
             undecided: Vec::new(),
             is_in_doubt: false,
             is_same_build: false,
-            asked_later: BTreeSet::new(),
-            latest_result: None,
-            result_before_new: None,
             claims: None,
             reordered: None,
             withheld: None,
@@ -217,6 +205,7 @@ impl Function {
         }
         self.check_unclaimed(history)?;
         self.check_renames(history).inspect_err(|_| self.is_in_doubt = true)?;
+        self.check_ids(history).inspect_err(|_| self.is_in_doubt = true)?;
         Ok(answer)
     }
 
@@ -266,10 +255,6 @@ impl Function {
         self.driver.deliver(next.request, result, completion.at);
 
         self.stand_ins.note_delivered(next.step);
-        self.latest_result = self.latest_result.max(Some(completion.order));
-        if self.new.is_empty() {
-            self.result_before_new = self.latest_result;
-        }
         Ok(())
     }
 
@@ -286,7 +271,7 @@ impl Function {
     }
 
     /// True if the function has returned an `answer`, or has called `saga.again`.
-    fn has_ended(&self, answer: Option<&StepResult>) -> bool {
+    pub(super) fn has_ended(&self, answer: Option<&StepResult>) -> bool {
         answer.is_some()
             || self.new.values().any(|request| matches!(request.action, Action::Again(_)))
     }
@@ -305,6 +290,9 @@ impl Function {
         history: &RunHistory,
     ) {
         self.numbers.insert(id, number);
+        if request.may_miss_events {
+            self.drop_trials.harmless.insert(number);
+        }
         if history.step(number).plan.kind().has_result() {
             self.open.insert(number, OpenRequest { id, request });
             self.queue_result(number, history);

@@ -16,6 +16,8 @@ use crate::sagas::records::run_history::RunHistory;
 pub(crate) struct IdNames {
     /// Maps the hash of each known name, recorded or new, to whether the function has asked for it since it started.
     is_asked: BTreeMap<u32, bool>,
+    /// The number of recorded names that the function has not asked for.
+    omitted: usize,
     /// The names that no plan has recorded yet.
     new: Vec<NewName>,
 }
@@ -31,7 +33,8 @@ impl IdNames {
     /// The names that the plans of `history` have recorded. The function has not asked for any of them yet.
     pub(crate) fn of(history: &RunHistory) -> Self {
         let recorded = history.steps.iter().flat_map(|step| &step.plan.ids);
-        Self { is_asked: recorded.map(|hash| (*hash, false)).collect(), new: Vec::new() }
+        let is_asked: BTreeMap<_, _> = recorded.map(|hash| (*hash, false)).collect();
+        Self { omitted: is_asked.len(), is_asked, new: Vec::new() }
     }
 
     /// Notes that the function has asked for `names`, which come from
@@ -40,6 +43,7 @@ impl IdNames {
         for name in names {
             let hash = payload_hash(key_of(&name).as_bytes()) as u32;
             if let Some(is_asked) = self.is_asked.get_mut(&hash) {
+                self.omitted -= usize::from(!*is_asked);
                 *is_asked = true;
             } else if self.is_asked.len() < STEPS_MAX {
                 self.is_asked.insert(hash, true);
@@ -53,14 +57,19 @@ impl IdNames {
         self.new.drain(..).map(|new| new.hash).collect()
     }
 
-    /// Returns the first new name if the function has left out at least one of the `recorded` names. The new name may
-    /// then be its replacement.
-    pub(super) fn in_place_of(&self, recorded: &[u32]) -> Option<&str> {
-        let is_one_missing = recorded.iter().any(|hash| self.is_asked.get(hash) == Some(&false));
-        if !is_one_missing {
-            return None;
-        }
+    /// The first name that no plan has recorded.
+    pub(super) fn first_new(&self) -> Option<&str> {
         self.new.first().map(|new| key_of(&new.name))
+    }
+
+    /// True if the function has asked for each recorded name.
+    pub(super) const fn are_all_asked(&self) -> bool {
+        self.omitted == 0
+    }
+
+    /// True if the function has left out at least one of the `recorded` names.
+    pub(super) fn omits_one_of(&self, recorded: &[u32]) -> bool {
+        recorded.iter().any(|hash| self.is_asked.get(hash) == Some(&false))
     }
 }
 

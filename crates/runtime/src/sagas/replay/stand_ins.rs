@@ -330,7 +330,7 @@ pub(super) fn changed_input(number: u32, plan: &Plan, request: &StepRequest) -> 
     let inputs = contrast(plan, &input_text(recorded), &input_text(&asked.payload));
     // The inputs are the program's data. They come after `QUOTE`, in the part of the reason that is encrypted.
     let reason = format!("`{}` has another input; {ADVICE}{QUOTE}{inputs}", plan.operation);
-    Blocker::by_code(reason).by_input(number, request.digest)
+    Blocker::by_code(reason).by_input(number, request.digest).of_request(request)
 }
 
 /// Like [`changed_input`], for a timer or a deadline. `digest` is the requested time in milliseconds.

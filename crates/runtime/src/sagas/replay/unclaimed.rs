@@ -232,24 +232,6 @@ impl UnclaimedSteps {
             .flat_map(|operation| steps_in(&self.unnamed, operation, 0, u32::MAX))
     }
 
-    /// The first named step with the operation of `request` that may have had an effect, and is not skipped.
-    pub(super) fn named_with_operation(
-        &self,
-        request: &StepRequest,
-        history: &RunHistory,
-    ) -> Option<u32> {
-        let is_match = |number: &u32| {
-            let step = history.step(*number);
-            let kind = step.plan.kind();
-            let may_have_effect =
-                kind.is_external() || kind == StepKind::Child || step.completion.is_some();
-            !step.is_skipped
-                && Some(operation_of_plan(&step.plan)) == operation_of(request)
-                && may_have_effect
-        };
-        self.by_name.values().copied().filter(is_match).min()
-    }
-
     /// A named step with the operation and the compensation of `request`. A release may have renamed that step.
     pub(super) fn with_compensation(
         &self,

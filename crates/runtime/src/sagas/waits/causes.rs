@@ -43,9 +43,9 @@ impl Instance {
 
         let is_repeated = history.began.run > 0 || step.repetition > 0 || step.is_next_round;
         if history.began.cause.is_none() || is_repeated {
-            self.begin_round(&mut cause, None);
+            cause.begin_again(None);
         } else if let Some(offset) = history.last_event {
-            self.begin_round(&mut cause, Some(offset + 1));
+            cause.begin_again(Some(offset + 1));
         }
         cause
     }
@@ -120,7 +120,7 @@ impl Instance {
         // begun a saga. Do the same in a later run, and if the saga has no cause.
         let RunHistory { began, has_result_besides_timers, .. } = &self.history;
         if began.cause.is_none() || began.run > 0 || *has_result_besides_timers {
-            job.change_cause(|cause| self.begin_round(cause, None));
+            job.change_cause(|cause| cause.begin_again(None));
         }
     }
 
@@ -140,26 +140,15 @@ impl Instance {
         began.cause.as_ref().and_then(|cause| cause.offset).or(began.events_from)
     }
 
-    /// Begins a round of `cause` at `offset`. Without an offset, the round begins where the chain's next send or saga
-    /// is recorded.
-    fn begin_round(&self, cause: &mut Cause, offset: Option<u64>) {
-        // `replaced` is set if the send that began this saga has replaced an earlier send, and so postponed the saga.
-        // Later sagas need it to report the events that they miss because of the delay. So keep it, although
-        // `begin_again` clears it. Drop it after the first run, since a saga may begin new runs without end.
-        let mut replaced = cause.replaced.take();
-        if self.history.began.run > 0 {
-            replaced = None;
-        }
-        cause.begin_again(offset);
-        cause.replaced = replaced;
-    }
-
     /// The cause of this saga, with the saga's command added to the chain. Each step's cause starts from this value.
     fn cause_of_own_work(&self) -> Cause {
         let began = &self.history.began;
         let mut cause = began.cause.clone().unwrap_or_default();
         // A saga that was stored without a cause passes no offset on.
         cause.offset = if began.cause.is_some() { self.events_from() } else { None };
+        // A saga that an earlier release has begun may have this field. Its jobs must not go back to that cause, since
+        // the saga has not.
+        cause.replaced = None;
         cause.add(&began.input.name);
         cause
     }

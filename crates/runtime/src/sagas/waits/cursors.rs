@@ -84,7 +84,7 @@ impl Instance {
     /// Prepares the start of a child that begins in the next effect, so that the child gets only the events that its
     /// family has not received.
     ///
-    /// Only `cause`, `family` and `series` of the result are set. The caller fills in the rest.
+    /// Only `cause` and `family` of the result are set. The caller fills in the rest.
     pub(crate) fn start_of_child(&mut self) -> RunStart {
         let began = &self.history.began;
         let Some(mut cause) = began.cause.clone() else {
@@ -97,7 +97,6 @@ impl Instance {
         self.skip_remote(&mut cause);
 
         let family = Some(self.family().to_owned());
-        let series = began.series;
         // Only a root has cursors left to store: it puts that off until a child needs them. A child stores each cursor
         // as soon as it receives the event.
         if self.is_root() {
@@ -106,7 +105,7 @@ impl Instance {
                 self.store_cursor(&name);
             }
         }
-        RunStart { cause: Some(cause), family, series, ..RunStart::default() }
+        RunStart { cause: Some(cause), family, ..RunStart::default() }
     }
 
     /// If this saga is a child, stores the cursor of the wait `step`, which has just received an event. Later children

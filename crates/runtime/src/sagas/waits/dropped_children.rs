@@ -1,4 +1,4 @@
-//! Warns when a child saga misses an event, because an earlier child received the event, and the parent then dropped
+//! Finds an event that a child saga misses because an earlier child received the event, and the parent then dropped
 //! that child.
 //!
 //! Suppose a parent loops, and begins a child with a timeout in each iteration. The first child receives `Paid`, and
@@ -7,21 +7,17 @@
 //! received.
 //!
 //! The event cannot be given to the second child, since the first may still be using it when the second begins. So
-//! the node only raises the finding `saga-event-dropped`.
+//! the second child pauses.
 
-use std::collections::BTreeSet;
-
-use catga_core::{Fault, FaultCode, Offset, payload_hash};
+use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal};
-use parking_lot::Mutex;
 
-use crate::FindingCode;
 use crate::sagas::records::event::{
     COMPLETED, EventCursor, Plan, ResultKind, SagaChange, SagaEvent, StepKind, StoredResult,
 };
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;
-use crate::sagas::{CompensationState, PREFIX, SagaId, SagaRuntime};
+use crate::sagas::{CompensationState, PREFIX, SagaId};
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::RecordScan;
 
@@ -29,28 +25,9 @@ use crate::scheduler::listing::RecordScan;
 /// a limit, the cost of many parallel children would grow with the square of their number.
 const SEARCHED_MAX: usize = 64;
 
-/// Many children may have received the same event. A later child that skips the event checks at most this many of those
-/// receivers. Only one later child goes on to check all of them, which is called a **long check**.
-const RECHECKED_MAX: usize = 2;
-
-/// At most this many long checks are remembered. At the limit all are forgotten, so each of them may be repeated once.
-const LONG_CHECKS_MAX: usize = 4096;
-
-/// The events for which a [long check](RECHECKED_MAX) has begun. An event is identified by hashing the key prefix of
-/// its cursor records.
-#[derive(Debug, Default)]
-pub(crate) struct LongChecks(Mutex<BTreeSet<u64>>);
-
-impl LongChecks {
-    /// Notes that the long check of the records below `prefix` begins. Returns false if another child has begun it.
-    fn begin(&self, prefix: &str) -> bool {
-        let mut begun = self.0.lock();
-        if begun.len() == LONG_CHECKS_MAX {
-            begun.clear();
-        }
-        begun.insert(payload_hash(prefix.as_bytes()))
-    }
-}
+/// Many children may have received the same event, and as many later ones may skip it. Each of those checks at most
+/// this many receivers, and takes the event for lost if they have all lost it.
+const RECEIVERS_MAX: usize = 2;
 
 /// A saga that has received an event, or an ancestor of that saga, to which the event may have been passed up in an
 /// answer.
@@ -60,34 +37,27 @@ struct Holder {
     wait: u32,
 }
 
-/// Warns if the child `saga` skips `event` although every saga that received the event was dropped without using it.
+/// True if the child `saga` skips `event` although the sagas that received the event were dropped without using it.
 ///
 /// `event` is the cursor that `saga` has inherited: the wait `plan` sees only later events. `names` are the current and
 /// former names of the awaited event.
-pub(crate) async fn check_inherited(
-    sagas: &SagaRuntime,
+pub(crate) async fn is_lost_with_child(
+    scheduler: &Scheduler,
     saga: &Instance,
     plan: &Plan,
     names: &[&str],
     event: EventCursor,
-) -> Result<(), Fault> {
-    let scheduler = &*sagas.scheduler;
-    let node = &scheduler.node;
-    let journal = &*node.journal;
+) -> Result<bool, Fault> {
+    let journal = scheduler.journal();
 
-    let mut dropped_by = None;
+    let mut losers = 0;
     for name in names {
         // Each saga of the family that has received the event has a record below this prefix.
         let prefix = saga.prefix_of_event(&plan.cursor_name(name), event);
         let mut scan = RecordScan::new(journal, &prefix, "");
-        let mut checked = 0;
-        while let Some(found) = scan.next::<EventCursor>().await? {
-            if checked == RECHECKED_MAX && !sagas.long_checks.begin(&prefix) {
-                // Another child has begun the long check, and reports the result.
-                return Ok(());
-            }
-            checked += 1;
-
+        while losers < RECEIVERS_MAX
+            && let Some(found) = scan.next::<EventCursor>().await?
+        {
             // The key of the record has only a hash of the receiver's name. But a child writes the record in the effect
             // that has the result of its wait, so the stream of that result names the receiver.
             let before = Offset(found.offset.0.saturating_sub(1));
@@ -100,24 +70,14 @@ pub(crate) async fn check_inherited(
             if let Some(receiver) = receiver
                 && is_lost(scheduler, saga, receiver, &plan.target, event).await?
             {
-                dropped_by = Some(SagaId::of_job(receiver));
+                losers += 1;
             } else {
                 // This receiver may have used the event, so skipping it is no mistake.
-                return Ok(());
+                return Ok(false);
             }
         }
     }
-
-    if let Some(other) = dropped_by {
-        let message = format!(
-            "saga {} does not get the event `{}` of {}, since saga {other} has got it for a child that was abandoned, \
-             timed out or cancelled; keep that child outside of its loop, or give its wait a name if that is intended",
-            saga.id, plan.operation, plan.target
-        );
-        let finding = FindingCode::SagaEventDropped.finding(message);
-        node.findings.warn(finding.with("command", &saga.history.began.input.name));
-    }
-    Ok(())
+    Ok(losers > 0)
 }
 
 /// True if the child `job`, or one of its descendants, has received an event and has used it for nothing but its
@@ -242,15 +202,8 @@ async fn is_given_up_by_parent(journal: &dyn Journal, child: &Instance) -> Resul
 }
 
 /// True if the result of the step `wait` has led to a call or a command that will not be compensated.
-///
-/// Also true for a named wait for an event. By naming the wait, the program says that it may drop the event on purpose.
 fn is_used(scheduler: &Scheduler, saga: &Instance, wait: u32) -> bool {
     let history = &saga.history;
-    let plan = &history.step(wait).plan;
-    if plan.kind() == StepKind::Event && plan.name.is_some() {
-        return true;
-    }
-
     let has_replied = history.answer().is_some_and(StoredResult::is_success);
     let has_lasting_effect = |number: &u32| {
         let step = history.step(*number);

@@ -1,23 +1,24 @@
 //! Tracks the waits that have received an event which the saga's function may then have dropped.
 //!
 //! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer, so the
-//! function drops the `join`. `Paid` cannot be delivered again, since the dropped future may have used it. The node can
-//! only warn.
+//! function drops the `join`. `Paid` cannot be delivered again, since the dropped future may have used it. So the saga
+//! pauses before it waits for `Paid` again.
 //!
-//! Whether an event was really dropped is decided by a trial replay, in `Function::report_dropped`. This file spares
+//! Whether an event was really dropped is decided by a trial replay, in `Function::has_dropped`. This file spares
 //! most sagas that replay, by selecting the waits that are **in doubt**. A wait is in doubt if both of these hold, as
 //! they do for each wait in a future that has lost a `select`:
 //!
 //! - Another step has **outlasted** the wait: that step was open when the event arrived, and ended only when a later
 //!   result came. In the example, `Packed` outlasts `Paid`.
-//! - Some later result has arrived, and the function has then dropped a step. In the example, the timer fires, and the
-//!   function drops `Packed`.
+//! - Some later result has arrived, and it was a failure, or the function has then dropped a step. In the example, the
+//!   timer fires, and the function drops `Packed`.
 //!
 //! A child saga that has replied counts as a wait too. Its command and input take the place of the event and stream.
 
 use std::collections::BTreeMap;
 
 use catga_core::payload_hash;
+use catga_core::saga::StepRequest;
 
 use crate::sagas::records::event::Plan;
 
@@ -33,6 +34,8 @@ pub(crate) struct DroppedEvents {
     not_outlasted: Vec<u32>,
     /// The order of the latest result at the time when the function last dropped a step.
     last_drop: Option<u32>,
+    /// The waits that came into doubt under a release that only warned. They do not pause the saga.
+    pub(crate) excused: Vec<u32>,
 }
 
 /// A wait that has received its event.
@@ -46,12 +49,12 @@ struct CompletedWait {
 impl DroppedEvents {
     /// Notes a new wait.
     pub(crate) fn began(&mut self, wait: &Plan) {
-        self.latest.remove(&key_of(wait));
+        self.latest.remove(&key_of(&wait.operation, wait.digest));
     }
 
     /// Notes that the `wait` of `step` has received an event, as the result with this `order`.
     pub(crate) fn got(&mut self, step: u32, wait: &Plan, order: u32) {
-        self.latest.insert(key_of(wait), CompletedWait { step, order });
+        self.latest.insert(key_of(&wait.operation, wait.digest), CompletedWait { step, order });
         self.not_outlasted.push(order);
     }
 
@@ -78,10 +81,22 @@ impl DroppedEvents {
         self.last_drop = until;
     }
 
+    /// Moves the waits that are in doubt to [`excused`](Self::excused).
+    pub(crate) fn excuse_all(&mut self) {
+        let in_doubt: Vec<_> = self.in_doubt().collect();
+        self.latest.retain(|_, wait| !in_doubt.contains(&wait.step));
+        self.excused.extend(in_doubt);
+    }
+
+    /// False if no wait is in doubt. It is cheaper than the exact answer.
+    pub(crate) fn may_have_doubts(&self) -> bool {
+        self.last_drop.is_some() && !self.latest.is_empty()
+    }
+
     /// Finds the previous wait for the same event type and stream as the new `wait`, and returns its step if it is in
     /// doubt.
-    pub(crate) fn repeated_by(&self, wait: &Plan) -> Option<u32> {
-        let previous = self.latest.get(&key_of(wait))?;
+    pub(crate) fn repeated_by(&self, wait: &StepRequest) -> Option<u32> {
+        let previous = self.latest.get(&key_of(wait.operation, wait.digest))?;
         self.is_in_doubt(previous).then_some(previous.step)
     }
 
@@ -96,7 +111,7 @@ impl DroppedEvents {
     }
 }
 
-/// Identifies what `wait` waits for, by hashing the event's name and the stream. `wait.digest` is the stream's hash.
-fn key_of(wait: &Plan) -> u64 {
-    payload_hash(wait.operation.as_bytes()) ^ wait.digest
+/// Identifies what a wait waits for. `operation` is the event's name, and `digest` the hash of the stream's name.
+fn key_of(operation: &str, digest: u64) -> u64 {
+    payload_hash(operation.as_bytes()) ^ digest
 }

@@ -13,11 +13,8 @@
 //! - `last/NAME` has the last `NAME` event that any later round has received. That round has already checked all
 //!   earlier events, so the next round can begin its search there.
 //!
-//! A **series** consists of the sagas that one transaction has scheduled for different times, such as instalments. A
-//! series has a `CHAIN` of its own, with a `VERSION` for each event that one of its sagas has received.
-//!
-//! A saga that is neither in a later round nor in a series writes no receipts. A receipt is written in the effect that
-//! records the result of the wait. No saga knows when its chain ends, so a receipt stays until its event is forgotten.
+//! A saga of the first round writes no receipts. A receipt is written in the effect that records the result of the
+//! wait. No saga knows when its chain ends, so a receipt stays until its event is forgotten.
 
 use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::{Journal, KeptFrom};
@@ -46,10 +43,7 @@ impl Instance {
     pub(crate) fn write_receipts(&mut self, step: u32, event: EventCursor) {
         // A round is a later one if it starts after its chain does. The first round starts at the chain's own offset.
         let later_round = self.chain().filter(|round| round.chain.offset < round.start);
-        let series = self.series();
-        if later_round.is_none() && series.is_none() {
-            return;
-        }
+        let Some(ChainRound { chain, start: round_start }) = later_round else { return };
 
         let plan = &self.history.step(step).plan;
         let receipt = encode(&Receipt { event, family: self.family_hash() });
@@ -57,23 +51,10 @@ impl Instance {
             self.pending_bytes += key.as_str().len() + receipt.len();
             self.pending.put(key, receipt.clone());
         };
-        if let Some(ChainRound { chain, start: round_start }) = later_round
-            && event.offset < round_start
-        {
+        if event.offset < round_start {
             put(key_of_event(chain, plan, event.version));
         }
-        if let Some(series) = series {
-            put(key_of_event(series, plan, event.version));
-        }
-        if let Some(ChainRound { chain, .. }) = later_round {
-            put(last_key(chain, plan));
-        }
-    }
-
-    /// The series to which this saga, or the root of its family, belongs.
-    pub(crate) fn series(&self) -> Option<Chain> {
-        let series = self.history.began.series;
-        (series != 0).then_some(Chain::of_series(series))
+        put(last_key(chain, plan));
     }
 
     /// Reads the receipt `key`, and returns its event. `None` if there is no receipt, or if this saga's family wrote

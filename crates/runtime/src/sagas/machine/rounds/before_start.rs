@@ -5,14 +5,16 @@
 //! get the payment. The two journals have no common offsets, so [`RemoteCause::judge`] decides mainly by the wall
 //! clock.
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_core::{Fault, Offset};
 
-use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::command::sends::{EarlierEvent, RemoteCause};
-use crate::sagas::machine::event_wait::EventWait;
-use crate::sagas::records::instance::Instance;
+use crate::sagas::machine::event_wait::{EventWait, NextEvent};
+use crate::sagas::records::event::{EventCursor, MissedEvents};
+
+/// Why a wait may miss an event.
+pub(super) const OF_OTHER_APPLICATION: &str =
+    "a saga of another application may have received it, or it came just before the cause";
 
 /// The number of events in one read.
 const PAGE: usize = 16;
@@ -20,36 +22,33 @@ const PAGE: usize = 16;
 impl EventWait<'_> {
     /// The oldest awaited event that lies before the offset `start` and follows `cause`.
     ///
-    /// If it is unclear whether an event is meant for this saga, the saga does not get it, and a finding reports that.
-    /// The program can silence the finding by giving the wait a name.
+    /// An event is in doubt if it is unclear whether it is meant for this saga. The events before it never count.
     pub(super) async fn event_before_start(
         &self,
         cause: &RemoteCause,
         start: Offset,
-    ) -> Result<Option<RecordedEvent>, Fault> {
-        let node = self.node;
-        let saga = self.saga;
-        let plan = self.plan();
+    ) -> Result<NextEvent, Fault> {
+        let journal = &*self.node.journal;
 
         // The stream is read backwards, up to the first event that the saga must not get.
         let mut before = start;
-        let mut oldest = None;
+        let mut oldest = NextEvent::Absent;
         while before.0 > 1 {
-            let page = node.journal.stream_page_before(&self.stream, before, PAGE).await?;
+            let page = journal.stream_page_before(&self.stream, before, PAGE).await?;
             for event in page.events {
                 match cause.judge(&event) {
                     // The wait's cursor is at this event, or past it.
                     _ if event.meta.version <= self.cursor.version => return Ok(oldest),
                     EarlierEvent::TooEarly => return Ok(oldest),
-                    // An event in doubt is never reported for a named wait, so stop without checking its type.
-                    EarlierEvent::InDoubt if plan.name.is_some() => return Ok(oldest),
+                    EarlierEvent::InDoubt if self.may_miss_events => return Ok(oldest),
                     _ if !(self.matches)(&event) => {}
                     // Stop if another saga that goes back to the same cause has received this event.
-                    _ if cause.got.has(&*node.journal, &event).await? => return Ok(oldest),
-                    EarlierEvent::Counts => oldest = Some(event),
+                    _ if cause.got.has(journal, &event).await? => return Ok(oldest),
+                    EarlierEvent::Counts => oldest = NextEvent::Found(event),
                     EarlierEvent::InDoubt => {
-                        report_event_in_doubt(node, saga, &event);
-                        return Ok(oldest);
+                        let missed = MissedEvents::only(EventCursor::of(&event.meta));
+                        let blocker = self.may_miss(missed, OF_OTHER_APPLICATION);
+                        return Ok(blocker.map_or(oldest, NextEvent::InDoubt));
                     }
                 }
             }
@@ -58,14 +57,4 @@ impl EventWait<'_> {
         }
         Ok(oldest)
     }
-}
-
-/// Reports that `saga` does not get `event`, although the event may be meant for it.
-pub(super) fn report_event_in_doubt(node: &NodeContext, saga: &Instance, event: &RecordedEvent) {
-    let message = format!(
-        "saga {} does not get the event `{}` of {}, since a saga of another application may have got it, or it \
-         came just before the cause; if the saga needs such events, send it earlier; if not, give the wait a name",
-        saga.id, event.name, event.meta.stream
-    );
-    node.findings.warn(FindingCode::SagaMissedEvents.finding(message));
 }

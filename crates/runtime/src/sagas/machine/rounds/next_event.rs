@@ -5,32 +5,38 @@
 //! - A *chain* is all work that goes back to one first cause. Each repetition of that work is a *round*.
 //! - An event from before a saga's round is *early* for that saga.
 //! - A *family* is a saga without a parent, with its descendants.
-//! - A *series* is the sagas that one transaction has scheduled for different times.
 //! - A *receipt*, in the journal, says that a saga of a later round has received an event.
 //! - A *claim*, in memory, says which family was offered an event first.
 
 use catga_core::{Fault, Offset, RecordedEvent};
 
-use super::before_start;
+use super::before_start::OF_OTHER_APPLICATION;
+use super::postponed::POSTPONED;
 use super::result_search::TakenByOther;
-use crate::FindingCode;
 use crate::command::sends::{Chain, RemoteCause};
-use crate::sagas::machine::event_wait::EventWait;
-use crate::sagas::records::event::EventCursor;
+use crate::sagas::machine::event_wait::{EventWait, NextEvent};
+use crate::sagas::records::event::{EventCursor, MissedEvents};
+use crate::sagas::records::record::Blocker;
 use crate::sagas::waits::receipts::{key_of_event, last_key};
 
 impl EventWait<'_> {
     /// The next event for this wait. It searches at least up to the offset `end`.
-    pub(crate) async fn next_event(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
+    pub(in crate::sagas::machine) async fn next_event(
+        &self,
+        end: Offset,
+    ) -> Result<NextEvent, Fault> {
         let saga = self.saga;
-        let plan = self.plan();
         let journal = &*self.node.journal;
-        let claims = &self.event_waits.claims;
         let cause = saga.history.began.cause.as_ref();
-        let remote_cause = cause.and_then(|cause| cause.remote.as_deref());
         let round = saga.chain();
         let round_start = round.as_ref().map_or(0, |round| round.start);
         let chain = round.map(|round| round.chain);
+
+        if !saga.history.accepted_events.is_empty()
+            && let Some(event) = Box::pin(self.accepted_event(end)).await?
+        {
+            return Ok(NextEvent::Found(event));
+        }
 
         // Search with a clone of this wait, so that its cursor can move.
         let mut wait = self.clone();
@@ -38,10 +44,10 @@ impl EventWait<'_> {
         // Look at early events only if the cursor is not past the round's start. It is past once the saga has received
         // an event from within its round.
         if self.cursor.offset <= round_start {
-            if let Some(remote_cause) = remote_cause {
+            if let Some(remote_cause) = cause.and_then(|cause| cause.remote.as_deref()) {
                 let start = Offset(round_start);
                 let earlier = Box::pin(self.event_before_start(remote_cause, start)).await?;
-                if earlier.is_some() {
+                if !matches!(earlier, NextEvent::Absent) {
                     return Ok(earlier);
                 }
                 wait.cursor.offset = round_start;
@@ -50,43 +56,67 @@ impl EventWait<'_> {
             if let Some(chain) = chain
                 && chain.offset < round_start
             {
-                let last_receipt = last_key(chain, plan);
+                let last_receipt = last_key(chain, self.plan());
                 let receipt = Box::pin(saga.foreign_receipt(journal, last_receipt)).await?;
                 wait.cursor = self.cursor_in_later_round(chain, round_start, receipt);
-            }
-            if let Some(chain) = chain
-                && let Some(cause) = cause.filter(|cause| cause.replaced.is_some())
-            {
-                Box::pin(self.check_replaced_send(chain, cause)).await?;
             }
         }
 
         // Up to the offset `unclaimed_upto`, the claims may be incomplete, so receipts must be read. If it is unset,
         // set it now, even if this wait finds nothing. Later events then need no such read.
-        claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
+        self.event_waits.claims.unclaimed_upto.lock().get_or_insert(journal.applied().get());
 
-        while let Some(event) = wait.find(end).await? {
+        wait.first_untaken(chain, round_start, end).await
+    }
+
+    /// The next event, if an operator has decided that the saga gets it.
+    async fn accepted_event(&self, end: Offset) -> Result<Option<RecordedEvent>, Fault> {
+        let plan = self.plan();
+        let accepted = self.saga.history.accepted_events.get(&plan.cursor_name(&plan.operation));
+        let Some(&last) = accepted.filter(|last| **last > self.cursor.version) else {
+            return Ok(None);
+        };
+        Ok(self.find(end).await?.filter(|event| event.meta.version <= last))
+    }
+
+    /// The first event after the cursor that no other saga of `chain` has received. It moves the cursor.
+    async fn first_untaken(
+        &mut self,
+        chain: Option<Chain>,
+        round_start: u64,
+        end: Offset,
+    ) -> Result<NextEvent, Fault> {
+        let saga = self.saga;
+        let journal = &*self.node.journal;
+        let claims = &self.event_waits.claims;
+        let cause = saga.history.began.cause.as_ref();
+
+        while let Some(event) = self.find(end).await? {
             // A saga without a chain competes with no other saga.
-            let Some(chain) = chain else { return Ok(Some(event)) };
-            wait.cursor = EventCursor::of(&event.meta);
+            let Some((chain, cause)) = chain.zip(cause) else { return Ok(NextEvent::Found(event)) };
+            self.cursor = EventCursor::of(&event.meta);
 
-            // If the chain passes through another application, skip an event that a saga there has received, or may
-            // have.
-            if let Some(remote_cause) = remote_cause
-                && (Box::pin(remote_cause.got.has(journal, &event)).await?
-                    || self.skips_late_copy(remote_cause, &event))
-            {
-                continue;
+            // If the chain passes through another application, skip an event that a saga there has received.
+            if let Some(remote_cause) = &cause.remote {
+                if Box::pin(remote_cause.got.has(journal, &event)).await? {
+                    continue;
+                }
+                if self.is_late_copy(remote_cause, &event) {
+                    match self.may_miss(MissedEvents::only(self.cursor), OF_OTHER_APPLICATION) {
+                        Some(blocker) => return Ok(NextEvent::InDoubt(blocker)),
+                        None => continue,
+                    }
+                }
             }
 
-            let is_early = wait.cursor.offset < round_start;
+            let is_early = self.cursor.offset < round_start;
             let applied = journal.applied().get();
             let unclaimed_upto = *claims.unclaimed_upto.lock().get_or_insert(applied);
             let taken = if is_early {
-                Box::pin(wait.search_results(chain, &event.name, applied)).await?
-            } else if wait.cursor.offset < unclaimed_upto.0 {
+                Box::pin(self.search_results(chain, &event.name, applied)).await?
+            } else if self.cursor.offset < unclaimed_upto.0 {
                 // The saga gets an event of its own round, unless a later round has taken it as an early event.
-                let key = key_of_event(chain, plan, wait.cursor.version);
+                let key = key_of_event(chain, self.plan(), self.cursor.version);
                 let receipt = Box::pin(saga.foreign_receipt(journal, key)).await?;
                 if receipt.is_some() { TakenByOther::Yes } else { TakenByOther::No }
             } else {
@@ -94,34 +124,50 @@ impl EventWait<'_> {
                 TakenByOther::No
             };
 
-            if matches!(taken, TakenByOther::No) && claims.claim(chain, saga, &event, is_early) {
-                if let Some(series) = saga.series() {
-                    Box::pin(self.check_series(series, &event)).await?;
-                }
-                return Ok(Some(event));
+            let is_untaken = matches!(taken, TakenByOther::No);
+            let blocker = if is_untaken
+                && cause.is_postponed()
+                && let Some(missed) = Box::pin(self.before_postponement(&event)).await?
+            {
+                self.cursor = missed.last;
+                self.may_miss(missed, POSTPONED)
+            } else if is_untaken && claims.claim(chain, saga, &event, is_early) {
+                return Ok(NextEvent::Found(event));
+            } else {
+                self.pass_over(chain, round_start, taken)
+            };
+            if let Some(blocker) = blocker {
+                return Ok(NextEvent::InDoubt(blocker));
             }
-            wait.pass_over(chain, round_start, taken);
         }
-        Ok(None)
+        Ok(NextEvent::Absent)
     }
 
     /// Passes over the event at the cursor, which another saga of `chain` has received, may have received, or has
-    /// claimed.
-    fn pass_over(&mut self, chain: Chain, round_start: u64, taken: TakenByOther) {
+    /// claimed. Returns a blocker if this saga may need the event.
+    fn pass_over(
+        &mut self,
+        chain: Chain,
+        round_start: u64,
+        taken: TakenByOther,
+    ) -> Option<Box<Blocker>> {
+        let missed = MissedEvents::only(self.cursor);
         let is_early = self.cursor.offset < round_start;
         match taken {
-            // This is the normal case for the event of an earlier round, so it is no finding.
+            // This is the normal case for the event of an earlier round.
             TakenByOther::Yes if is_early => {
                 self.event_waits.claims.note_taken(chain, self.search_key(), self.cursor);
+                None
             }
             // A later round has taken an event of this saga's round, or another saga has won the claim.
             TakenByOther::Yes | TakenByOther::No => {
-                self.report_missed("another saga of its chain has asked for it first");
+                self.may_miss(missed, "another saga of its chain has asked for it first")
             }
-            // Skip all remaining early events, rather than risk taking one that another saga has received.
+            // A wait that goes on skips all remaining early events, rather than risk taking one that another saga has
+            // received.
             TakenByOther::Unknown => {
-                self.report_missed("another saga of its chain may have got it long ago");
                 self.cursor.offset = round_start;
+                self.may_miss(missed, "another saga of its chain may have received it long ago")
             }
         }
     }
@@ -153,47 +199,7 @@ impl EventWait<'_> {
 
     /// True if `event` was copied from another application, and the original happened before the saga's round. The copy
     /// may arrive after the round has begun, so its offset does not show that it is early.
-    ///
-    /// The skipped event is reported, unless the wait has a name.
-    fn skips_late_copy(&self, cause: &RemoteCause, event: &RecordedEvent) -> bool {
-        let is_late_copy = cause.precedes_round(event)
-            && self.node.copied.source_of(self.stream.category()).is_some();
-        if is_late_copy && self.plan().name.is_none() {
-            before_start::report_event_in_doubt(self.node, self.saga, event);
-        }
-        is_late_copy
-    }
-
-    /// Reports `event` if another saga of `series` gets it too.
-    async fn check_series(&self, series: Chain, event: &RecordedEvent) -> Result<(), Fault> {
-        let node = self.node;
-        let saga = self.saga;
-        let key = key_of_event(series, self.plan(), event.meta.version);
-
-        // Claim the event as if it were early. Such a claim fails whenever another family has claimed the event, which
-        // is exactly what this check needs to know.
-        let is_early = true;
-        let is_shared = !self.event_waits.claims.claim(series, saga, event, is_early)
-            || saga.foreign_receipt(&*node.journal, key).await?.is_some();
-        if is_shared {
-            let message = format!(
-                "saga {} gets the same event `{}` of {} as another saga of its series; if each needs an event of its \
-                 own, send a command that begins the saga; if they share it, send them at once and let them sleep",
-                saga.id, event.name, self.stream
-            );
-            let finding = FindingCode::SagaEventShared.finding(message);
-            node.findings.warn(finding.with("command", &saga.history.began.input.name));
-        }
-        Ok(())
-    }
-
-    /// Logs and reports that the saga has skipped an event which it may need.
-    fn report_missed(&self, why: &str) {
-        let text = format!(
-            "saga {} has passed over an event that it waits for: {why}; check the saga",
-            self.saga.id
-        );
-        tracing::warn!(stream = %self.stream, "{text}");
-        self.node.findings.raise(FindingCode::SagaMissedEvents.finding(text));
+    fn is_late_copy(&self, cause: &RemoteCause, event: &RecordedEvent) -> bool {
+        cause.precedes_round(event) && self.node.copied.source_of(self.stream.category()).is_some()
     }
 }

@@ -4,35 +4,27 @@
 //!
 //! 1. It finds the *stale* waits, whose stream or child may have changed since the last read.
 //! 2. It reads the answer of each stale child that has ended.
-//! 3. It searches the stream of each stale wait for the next event.
+//! 3. It [searches](super::searching) the stream of each stale wait for the next event.
 //! 4. It sorts the results by their place in the journal, so that the function gets them in the order of their effects.
-//!
-//! On the way, it reports events that a wait misses, and received events that look wrong.
 
 use std::collections::BTreeSet;
 
-use catga_core::saga::{EventMatcher, StepResult};
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName, payload_hash};
+use catga_core::{Fault, Offset, payload_hash};
 use catga_journal::{Filter, Journal};
 
 use super::renewal::renew_waits;
+use super::searching::AwaitedEvent;
 use super::{Signals, WaitKey, matcher_of};
 use crate::base::job_error::JobError;
-use crate::base::tenant_rules::TenantScope;
 use crate::command::catalog::AttemptResult;
-use crate::command::stored::unreadable;
-use crate::command::streams::tenants::is_built_in;
+use crate::command::stored::{read, unreadable};
 use crate::sagas::machine::attempts::UnrecordedResult;
-use crate::sagas::machine::event_wait::EventWait;
-use crate::sagas::records::event::{EventCursor, SagaChange};
+use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::current_result;
 use crate::sagas::replay::function::Function;
-use crate::sagas::waits::dropped_children::check_inherited;
-use crate::sagas::waits::early_events;
-use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRuntime, SagaState};
-use crate::scheduler::Scheduler;
+use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRecord, SagaRuntime, SagaState};
 
 /// The number of events in one page, when the journal is scanned for changed streams.
 const PAGE: usize = 64;
@@ -44,28 +36,13 @@ const FEW_WAITS: usize = 16;
 const EFFECTS_PER_WAIT: u64 = 8;
 
 /// The result of a wait, with the place in the journal at which it was recorded.
-struct Signal {
+pub(super) struct Signal {
     /// The offset of the effect.
-    offset: Offset,
+    pub(super) offset: Offset,
     /// The index of the event within that effect.
-    index: u32,
-    step: u32,
-    result: AttemptResult,
-}
-
-/// A step that waits for an event, and that the function is currently awaiting.
-struct AwaitedEvent {
-    step: u32,
-    matcher: EventMatcher,
-}
-
-/// What the search for an awaited event needs.
-struct EventSearch {
-    step: u32,
-    stream: StreamName,
-    matches: fn(&RecordedEvent) -> bool,
-    /// The last matching event that the saga has received. The search begins after it.
-    cursor: EventCursor,
+    pub(super) index: u32,
+    pub(super) step: u32,
+    pub(super) result: AttemptResult,
 }
 
 impl Signals {
@@ -106,9 +83,14 @@ impl Signals {
             let has_outcome = saga.history.outcome.is_some();
             // Skip a child that still has a record, since it has not ended. While the function runs, also skip a child
             // that it does not await. Its answer is left for later, when this function or a new release may ask for it.
-            if journal.record(id.stream()).await?.is_some()
-                || !(has_outcome || self.probe(step, function.as_deref_mut()))
-            {
+            if let Some((_, record)) = read::<SagaRecord>(journal, id.stream()).await? {
+                let is_awaited = function.as_deref().is_some_and(|function| function.awaits(step));
+                if is_awaited && record.block.is_some_and(|block| block.is_by_event) {
+                    self.paused_child = Some(step);
+                }
+                continue;
+            }
+            if !(has_outcome || self.probe(step, function.as_deref_mut())) {
                 continue;
             }
 
@@ -131,29 +113,18 @@ impl Signals {
         // needed. This must follow the reading of the children, since a child writes such records until it ends.
         saga.tidy_cursors(journal).await?;
 
-        let node = &*scheduler.node;
-        for EventSearch { step, stream, matches, cursor } in searches {
-            let wait = EventWait { node, event_waits, saga, step, stream, matches, cursor };
-            if let Some(event) = wait.next_event(watched_from).await? {
-                report_oddities(scheduler, saga, &event);
-                let offset = event.meta.position.offset;
-                let index = event.meta.index;
-                let result = self.result_of(scheduler, saga, step, event).await?;
-                signals.push(Signal { offset, index, step, result: Ok(result) });
-            } else if let Some(stream_end) = wait.stream_end(watched_from).await? {
-                self.stream_ends.insert(step, stream_end.at);
-                let result = Ok(StepResult::Fault(stream_end.fault));
-                // This index sorts the fault after the stream's last event, which another step may wait for.
-                signals.push(Signal { offset: stream_end.offset, index: u32::MAX, step, result });
-                // Skip the check below: the fault already says whether events were forgotten.
-                continue;
-            }
-            if wait.began_too_late().await? {
-                node.misses.report_saga(node, &saga.id.to_string(), &wait.stream);
-            }
+        if !searches.is_empty() {
+            let found = &mut signals;
+            Box::pin(self.search(scheduler, event_waits, saga, searches, watched_from, found))
+                .await?;
+        }
+        if self.blocker.is_some() {
+            // The saga pauses. It checks all its waits when it goes on.
+            signals.clear();
         }
 
-        let has_later_signals = self.sort_and_cut(&mut signals, end, &saga.history);
+        let has_later_signals =
+            self.sort_and_cut(&mut signals, end, &saga.history, function.as_deref());
         // Also read again if `renew_waits` has rewritten a wait's record. An event that comes between this read and the
         // commit of the new record may cause no wake-up.
         self.is_unread = has_later_signals || has_renewed_waits;
@@ -210,9 +181,14 @@ impl Signals {
                 } else if let Some(matcher) = matcher_of(function.as_deref(), step).cloned()
                     && self.probe(step, function.as_deref_mut())
                 {
-                    awaited.push(AwaitedEvent { step, matcher });
-                    // The other steps that wait for this event get later events, so they are skipped.
-                    from = WaitKey { target, name: name + 1, step: 0 };
+                    // The other steps that wait for this event get later events, so they are skipped. But a `next_all`
+                    // may wait for it several times, and needs all those events at once.
+                    if matcher.group.is_none() {
+                        from = WaitKey { target, name: name + 1, step: 0 };
+                    }
+                    let open = function.as_deref().and_then(|function| function.open.get(&step));
+                    let may_miss_events = open.is_some_and(|open| open.request.may_miss_events);
+                    awaited.push(AwaitedEvent { step, matcher, may_miss_events });
                 }
             }
         }
@@ -234,88 +210,6 @@ impl Signals {
         is_awaited
     }
 
-    /// Finds the cursor at which the search for each `awaited` event begins. Also reports events that a wait will miss.
-    async fn prepare_searches(
-        &mut self,
-        sagas: &SagaRuntime,
-        saga: &Instance,
-        awaited: Vec<AwaitedEvent>,
-    ) -> Result<Vec<EventSearch>, Fault> {
-        let commands = &sagas.scheduler.commands;
-        let began = &saga.history.began;
-        let journal = &*commands.node.journal;
-        let name_collisions = commands.releases.name_collisions.get();
-
-        let mut searches = Vec::new();
-        let mut previous_event = None;
-        for AwaitedEvent { step, matcher } in awaited {
-            let plan = &saga.history.step(step).plan;
-
-            // Skip this step if the previous one waits for the same type of event under another name. Otherwise both
-            // would get the same event.
-            let event = (matcher.names, &plan.target);
-            if previous_event.replace(event) == Some(event) {
-                self.has_aliases = true;
-                continue;
-            }
-
-            // A child inherits cursors from its relatives (its ancestors and their children), and so skips the events
-            // that they had received before it began. Such an event is lost if it went to a child whose answer was
-            // dropped. `check_inherited` reports that.
-            let cursor = saga.event_cursor(journal, plan, matcher.names).await?;
-            let is_cursor_inherited = began.family.is_some()
-                && cursor.version > 0
-                && Some(cursor.offset) < began.events_from
-                && !began.cursors.contains_key(&plan.cursor_name(&plan.operation));
-            if is_cursor_inherited {
-                // A fault of this check is ignored, since damage in other sagas must not stop this one.
-                _ = Box::pin(check_inherited(sagas, saga, plan, matcher.names, cursor)).await;
-            }
-
-            // Check whether an earlier release has recorded the awaited events in another stream, where this wait would
-            // miss them.
-            let stream = StreamName::from_stored(plan.target.as_str());
-            let stream =
-                commands.streams.stream_of_wait(stream, began.context.tenant.as_deref()).await?;
-            let event_type = (matcher.shape)().id;
-            if let Some(name_collisions) = name_collisions
-                && let Some(check) =
-                    name_collisions.move_check(event_type, || vec![(matcher.shape)()])
-            {
-                let after = Offset(cursor.offset.saturating_sub(1));
-                // A fault of this check is ignored, since damage in other streams must not stop this saga.
-                _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
-            }
-
-            searches.push(EventSearch { step, stream, matches: matcher.matches, cursor });
-        }
-        Ok(searches)
-    }
-
-    /// The result of the wait `step`, which has found `event`. If the event belongs to another tenant, the result is
-    /// the fault `denied`.
-    async fn result_of(
-        &mut self,
-        scheduler: &Scheduler,
-        saga: &Instance,
-        step: u32,
-        event: RecordedEvent,
-    ) -> Result<StepResult, Fault> {
-        // The saga has named this stream of Catga's own, so it may have what the program or an operator has recorded.
-        let is_of_no_tenant =
-            event.meta.tenant.is_none() && is_built_in(event.meta.stream.category());
-        let tenant = saga.history.began.context.tenant.as_deref().map(Into::into);
-        let scope = if is_of_no_tenant { TenantScope::All } else { TenantScope::Of(tenant) };
-        match scheduler.commands.streams.tenants.admit_event(&event.meta, &scope).await {
-            Ok(()) => Ok(StepResult::Event(Box::new(event))),
-            Err(fault) if fault.code() == FaultCode::Denied => {
-                self.stream_ends.insert(step, event.meta.at);
-                Ok(StepResult::Fault(fault))
-            }
-            Err(fault) => Err(fault),
-        }
-    }
-
     /// Sorts `signals` in the order of the journal, and removes those after `end`. Returns true if it has removed any.
     ///
     /// `end` is the offset at which this read began. A later signal waits for the next read, to keep the order: a
@@ -325,6 +219,7 @@ impl Signals {
         signals: &mut Vec<Signal>,
         end: Offset,
         history: &RunHistory,
+        function: Option<&Function>,
     ) -> bool {
         // Mark each wait that has a signal as stale again, so that the next read finds the signal again if it is not
         // recorded by then. The waits that this read has skipped stay stale too.
@@ -332,19 +227,12 @@ impl Signals {
         let targets = unfinished.map(|step| WaitKey::of(*step, &history.step(*step).plan).target);
         self.stale_targets.extend(targets);
 
+        if let Some(function) = function {
+            self.hold_back_groups(signals, function);
+        }
+        // The sort is stable, so the events of a `next_all` keep the order of their searches.
         signals.sort_by_key(|signal| (signal.offset, signal.index));
         let later = signals.split_off(signals.partition_point(|signal| signal.offset <= end));
         !later.is_empty()
-    }
-}
-
-/// Reports an `event` that the saga gets although it looks wrong. One of its fields may have been renamed, or it may
-/// have been copied from another application and be much older than the saga.
-fn report_oddities(scheduler: &Scheduler, saga: &Instance, event: &RecordedEvent) {
-    if let Some(name_collisions) = scheduler.commands.releases.name_collisions.get() {
-        name_collisions.check_fields(std::slice::from_ref(event));
-    }
-    if scheduler.node.copied.has_any() {
-        early_events::check(&scheduler.node, saga, event);
     }
 }

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use catga_core::payload_hash;
+use catga_core::saga::StepRequest;
 use prost::{Enumeration, Message};
 
 use crate::command::payload_order::PayloadOrder;
@@ -124,6 +125,11 @@ impl Plan {
     /// A hash that is equal for steps with the same label and the same input.
     pub(crate) fn identity(&self) -> u64 {
         payload_hash(self.label().as_bytes()) ^ self.digest
+    }
+
+    /// The [`identity`](Self::identity) that the plan of `request` has.
+    pub(crate) fn identity_of(request: &StepRequest) -> u64 {
+        payload_hash(request.label().as_bytes()) ^ request.digest
     }
 
     /// The key of the cursor for events named `event` in the awaited stream, such as `paid order/1`. A cursor is the

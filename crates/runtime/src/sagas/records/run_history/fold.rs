@@ -12,7 +12,9 @@ use super::recorded_step::Completion;
 use super::{CompensationState, LastCommand, RecordedStep, RunHistory, RunOutcome};
 use crate::calls::RemoteJob;
 use crate::command::stored::StoredCommand;
-use crate::sagas::records::event::{Plan, SagaChange, SagaEvent, StepKind, StoredResult};
+use crate::sagas::records::event::{
+    EventCursor, MissedEvents, Plan, SagaChange, SagaEvent, StepKind, StoredResult,
+};
 
 impl RunHistory {
     /// Applies `event`. `None` if this build does not know its change, or if its step does not exist.
@@ -32,14 +34,22 @@ impl RunHistory {
                 self.unshared_cursors.extend(self.began.cursors.keys().cloned());
             }
             SagaChange::Planned(plan) => self.apply_plan(number, *plan, at)?,
-            SagaChange::Completed(result) => self.complete(number, result, at)?,
+            SagaChange::Completed(result) => {
+                self.complete(number, result, at)?;
+                // A failure may end a `try_join`, which then drops the events that it has received.
+                if event.checks_drops {
+                    self.note_drop(number);
+                }
+            }
             SagaChange::Deferred(result) => {
                 self.step_mut(number)?.deferred = Some(Box::new(result))
             }
             SagaChange::Abandoned(()) => {
                 self.step_mut(number)?.is_abandoned = true;
-                let latest_result = self.result_count.checked_sub(1);
-                self.dropped_events.dropped(self.result_before(number), latest_result);
+                self.note_drop(number);
+                if !event.checks_drops {
+                    self.dropped_events.excuse_all();
+                }
             }
             SagaChange::ChildEnded(has_replied) => {
                 self.step_mut(number)?.has_child_replied = has_replied;
@@ -72,7 +82,12 @@ impl RunHistory {
                 step.is_input_accepted = true;
             }
             SagaChange::RenameAccepted(name) => self.step_mut(number)?.plan.name = Some(name),
-            SagaChange::StepSkipped(()) => self.step_mut(number)?.is_skipped = true,
+            SagaChange::StepSkipped(skip) => {
+                self.step_mut(number)?.is_skipped = true;
+                self.added_steps.extend(skip.added);
+            }
+            SagaChange::EventsAccepted(missed) => self.accept_events(number, missed)?,
+            SagaChange::EventsSkipped(missed) => _ = self.move_cursor(number, missed.last)?,
         }
 
         if Failpoint::ChildOutlivesParent.is_active() && self.outcome.is_some() {
@@ -207,6 +222,31 @@ impl RunHistory {
         self.result_count += 1;
         self.last_completed = Some(number);
         Some(())
+    }
+
+    /// Notes that the function may have dropped futures after the latest result, which has ended the step `number`.
+    fn note_drop(&mut self, number: u32) {
+        let latest_result = self.result_count.checked_sub(1);
+        self.dropped_events.dropped(self.result_before(number), latest_result);
+    }
+
+    /// Lets the next waits get the `missed` events, which have the type and the stream of the step `wait`.
+    fn accept_events(&mut self, wait: u32, missed: MissedEvents) -> Option<()> {
+        let first = missed.first?;
+        let before_first = EventCursor { version: first.version.saturating_sub(1), ..first };
+        let name = self.move_cursor(wait, before_first)?;
+        self.accepted_events.insert(name, missed.last.version);
+        Some(())
+    }
+
+    /// Sets the cursor of the step `wait` as an operator has decided, and returns the name of the cursor.
+    fn move_cursor(&mut self, wait: u32, cursor: EventCursor) -> Option<String> {
+        let plan = &self.steps.get(wait as usize)?.plan;
+        let name = plan.cursor_name(&plan.operation);
+        self.dropped_events.began(plan);
+        self.unshared_cursors.insert(name.clone());
+        self.began.cursors.insert(name.clone(), cursor);
+        Some(name)
     }
 
     /// Notes that another application runs the step `number`. If the function has ended, `job` is the call for the

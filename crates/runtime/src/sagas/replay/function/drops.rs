@@ -1,4 +1,4 @@
-//! Reports an event that a saga's function has received in a future which it has then dropped.
+//! Pauses a saga that waits again for an event which its function has received in a future, and has then dropped.
 //!
 //! Suppose a `join` waits for `Paid` and `Packed`. It receives `Paid`, and then loses a `select` to a timer. The saga
 //! never gets that `Paid` again, although the function has done nothing with it.
@@ -9,18 +9,21 @@
 //! A *child* (a saga that this one has called) is checked like a wait, since its reply may pass on an event. This file
 //! also has the trial that tells whether given steps depend on a result: `needs_result`.
 
+use std::collections::BTreeSet;
+
+use catga_core::saga::Action;
+
 use super::Function;
-use crate::FindingCode;
-use crate::base::context::NodeContext;
-use crate::sagas::records::event::StepKind;
+use crate::sagas::records::event::{MissedEvents, StepKind};
 use crate::sagas::records::instance::{Instance, STEPS_MAX};
+use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
 use crate::scheduler::Scheduler;
 
 /// Each [`TrialBudget`] allows at least this many trials, however long the run is.
 const TRIALS_MIN: usize = 8;
 
-/// What the trials for dropped events have cost since the function started.
+/// What the trials for dropped events have cost and shown since the function started.
 ///
 /// Each trial replays the whole run. Without a limit, a loop that needs a trial in each iteration would take quadratic
 /// time.
@@ -33,6 +36,8 @@ pub(super) struct DropTrials {
     /// leave no trials for it.
     children_beside_abandoned: TrialBudget,
     other_children: TrialBudget,
+    /// The steps that have lost no event, or that the program has marked with `may_miss_events`.
+    pub(super) harmless: BTreeSet<u32>,
 }
 
 /// The number of requested trials, and the sum of their steps.
@@ -93,37 +98,100 @@ impl Function {
         steps.iter().any(|step| trial.unclaimed.contains(*step, history))
     }
 
-    /// Raises a finding if the function has dropped the event of the step `number`, which is a wait or a child.
+    /// Fails if a new request waits for an event that the function has dropped. That includes `saga.again`, since the
+    /// next run does not get the event either.
+    pub(crate) fn check_dropped_events(&mut self, history: &RunHistory) -> Result<(), Blocker> {
+        let dropped = &history.dropped_events;
+        let mut waits = Vec::new();
+        for request in self.new.values().filter(|request| !request.may_miss_events) {
+            match request.action {
+                Action::Event(_) => waits.extend(dropped.repeated_by(request)),
+                Action::Again(_) => waits.extend(dropped.in_doubt()),
+                _ => {}
+            }
+        }
+
+        for wait in waits {
+            let step = history.step(wait);
+            // A child has no event as its result.
+            if let Some(event) = step.result().and_then(|result| result.event)
+                && self.has_dropped(wait, history)
+            {
+                let reason = format!(
+                    "step `{}` has received an event, and the function has dropped it with its future; replace the \
+                     `join` by `saga.next_all((…)).within(…)`, or write `.may_miss_events()` on the wait; or run \
+                     `sagas accept` to deliver the event again, or `sagas skip` to go on without it: version {} of {}",
+                    step.plan.label(),
+                    event.version,
+                    step.plan.target
+                );
+                return Err(Blocker::by_event(reason).missing(wait, MissedEvents::only(event)));
+            }
+        }
+        Ok(())
+    }
+
+    /// The children that a new request begins again, and whose first reply the function may have dropped. Each must be
+    /// passed to [`check_dropped_child`](Self::check_dropped_child) before the requests are planned.
+    pub(crate) fn doubted_children(&self, history: &RunHistory) -> Vec<u32> {
+        let requests = self.new.values().filter(|request| {
+            matches!(request.action, Action::Command(_)) && !request.may_miss_events
+        });
+        let repeated = requests.filter_map(|request| history.dropped_events.repeated_by(request));
+        repeated
+            .filter(|child| !self.drop_trials.harmless.contains(child))
+            .filter(|child| !history.step(*child).is_skipped)
+            .collect()
+    }
+
+    /// Fails if the function has dropped the reply of the step `child`, and that reply `holds_event`.
+    pub(crate) fn check_dropped_child(
+        &mut self,
+        child: u32,
+        holds_event: bool,
+        history: &RunHistory,
+    ) -> Result<(), Blocker> {
+        if !holds_event || !self.has_dropped(child, history) {
+            self.drop_trials.harmless.insert(child);
+            return Ok(());
+        }
+        let reason = format!(
+            "step `{}` has received an event, and the function has dropped its reply with its future; create and pin \
+             the `join` outside of its loop, or write `.may_miss_events()` on that step; or run `sagas skip` to go on \
+             without the event",
+            history.step(child).plan.label()
+        );
+        Err(Blocker::by_event(reason).at(child))
+    }
+
+    /// The rehearsal's warning if the function has dropped an event under a release that let it go on.
+    pub(crate) fn former_drop(&mut self, history: &RunHistory) -> Option<String> {
+        let excused = history.dropped_events.excused.iter().copied();
+        let mut waits = excused.filter(|wait| history.step(*wait).plan.kind() == StepKind::Event);
+        let wait = waits.find(|wait| self.has_dropped(*wait, history))?;
+        let plan = &history.step(wait).plan;
+        Some(format!(
+            "the function has dropped the event `{}` of {} with its future; after another such drop, the saga pauses \
+             when it waits for that event; replace the `join` by `saga.next_all((…)).within(…)`",
+            plan.operation, plan.target
+        ))
+    }
+
+    /// True if the function has dropped the result of the step `number`, which is a wait or a child. False if the
+    /// budget allows no trial.
     ///
     /// A trial replays the function without the step's result. If the function then drops the step and still asks for
     /// all its calls and commands, it has not used the event. In contrast, if the step is part of a `join` that won its
     /// `select`, the function keeps waiting for the withheld result.
     #[cold]
-    pub(crate) fn report_dropped(&mut self, node: &NodeContext, history: &RunHistory, number: u32) {
-        let plan = &history.step(number).plan;
-        let event = match plan.kind() {
-            StepKind::Child => format!("an event through the child `{}`", plan.operation),
-            // By naming a wait, the program says that it may drop the event on purpose.
-            _ if plan.name.is_some() => return,
-            _ => format!("the event `{}` of {}", plan.operation, plan.target),
-        };
-
-        if !self.drop_trials.budget_of(history, number).admit(history.steps.len()) {
-            // The budget is used up. Do not report that for a child: even a correct loop that runs children with a
-            // timeout uses up its budget.
-            if plan.kind() == StepKind::Child {
-                return;
-            }
-            let message = format!(
-                "saga {} may have dropped a future that had got {event}, and its run is too long to \
-                 check that; call `saga.again` after fewer rounds, or give the wait a name",
-                self.stream
-            );
-            let finding = FindingCode::SagaEventsUnchecked.finding(message);
-            return node.findings.warn(finding.with("command", &history.began.input.name));
+    fn has_dropped(&mut self, number: u32, history: &RunHistory) -> bool {
+        if self.drop_trials.harmless.contains(&number)
+            || !self.drop_trials.budget_of(history, number).admit(history.steps.len())
+        {
+            return false;
         }
 
-        let Ok(mut trial) = self.start_trial(history) else { return };
+        let Ok(mut trial) = self.start_trial(history) else { return false };
         trial.withheld = Some(number);
         // A failure is ignored: after it has dropped the step, the function may take another path than the recorded
         // one.
@@ -132,14 +200,6 @@ impl Function {
         let needs_event = |step: &u32| {
             history.step(*step).plan.has_effect() && trial.unclaimed.contains(*step, history)
         };
-        if trial.dropped.contains(&number) && !self.numbers.values().any(needs_event) {
-            let message = format!(
-                "saga {} has dropped a future that had got {event}, and does not get that event again; \
-                 keep a `join` outside of its loop, or give the wait a name if that is intended",
-                self.stream
-            );
-            let finding = FindingCode::SagaEventDropped.finding(message);
-            node.findings.warn(finding.with("command", &history.began.input.name));
-        }
+        trial.dropped.contains(&number) && !self.numbers.values().any(needs_event)
     }
 }

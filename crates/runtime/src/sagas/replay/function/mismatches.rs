@@ -64,7 +64,10 @@ impl Function {
              or `sagas skip` to run it as a separate step",
             history.step(number).plan.label()
         );
-        Err(Blocker { name: Some(name.clone()), ..Blocker::by_code(reason).at(number) })
+        Err(Blocker {
+            name: Some(name.clone()),
+            ..Blocker::by_code(reason).at(number).of_request(request)
+        })
     }
 }
 

@@ -95,11 +95,7 @@ impl Function {
 
     /// Fails if `request` has the recorded input of some step, and the function now asks for that step's name with a
     /// different input.
-    pub(super) fn check_shift(
-        &self,
-        request: &StepRequest,
-        history: &RunHistory,
-    ) -> Result<(), Blocker> {
+    fn check_shift(&self, request: &StepRequest, history: &RunHistory) -> Result<(), Blocker> {
         let Some((digest, what)) = recognized_by(request) else { return Ok(()) };
         let shifted = self.changed_inputs.recorded_with(digest).find(|number| {
             let step = history.step(*number);
@@ -122,7 +118,7 @@ impl Function {
         // Set `asked` without a digest, which makes `sagas accept` refuse: one recorded step cannot serve both names.
         let name = plan.name.clone();
         let asked = Some(Box::default());
-        Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number) })
+        Err(Blocker { name, asked, ..Blocker::by_code(reason).at(number).of_request(request) })
     }
 }
 
