@@ -229,22 +229,6 @@ fn a_node_of_the_source_that_is_cut_off_does_not_hide_new_events() {
 }
 
 #[test]
-fn a_saga_that_gets_an_old_event_of_a_lagging_copy_is_reported() {
-    run(1, async |host| {
-        let mut shop =
-            Shop::new(&host, function!(|saga| Ok(saga.next::<Charged>(&1).await?.cents)));
-        shop.restart(PAYMENTS).await;
-        publish(&shop, 1, 1).await;
-        shop.power_cut(PAYMENTS).await;
-        shop.pass(2 * MINUTE).await;
-        shop.restart(ORDERS).await;
-        shop.assert_running_for(SECOND).await;
-        shop.restart(PAYMENTS).await;
-        shop.assert_finds(ORDERS, "before the saga began").await;
-    });
-}
-
-#[test]
 fn an_error_that_quotes_imported_data_does_not_outlast_the_erasure() {
     struct Mailer(catga::applications::ImportHandle);
     #[service]

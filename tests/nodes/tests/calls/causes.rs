@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use catga::status::SagaState;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 
@@ -185,10 +186,27 @@ impl Both {
         self.desk.publish(Approved { order: 1, number }).await.expect("recorded");
     }
 
+    /// Lets the sagas that are paused for an event in doubt go on without it. Returns their number.
+    async fn skip_paused(&self) -> usize {
+        let mut count = 0;
+        for node in [&self.shipping, &self.desk] {
+            let page = node.sagas().list(Some(SagaState::Paused), "", 10).await.expect("listed");
+            for paused in page.items {
+                let reason = paused.reason.as_deref().unwrap_or_default();
+                assert!(reason.contains("a saga of another application"), "{reason}");
+                let owner = paused.principal.as_deref();
+                let saga = node.sagas().get(&paused.command, &paused.key, owner);
+                saga.skip().await.expect("paused");
+                count += 1;
+            }
+        }
+        count
+    }
+
     fn findings(&self) -> Vec<String> {
         let findings = [&self.shipping, &self.desk].map(|it| it.health().findings);
         let codes = findings.into_iter().flatten().map(|it| it.code.to_string());
-        codes.filter(|it| it.starts_with("saga-")).collect()
+        codes.filter(|it| it.starts_with("saga")).collect()
     }
 }
 
@@ -246,7 +264,7 @@ fn each_event_counts_for_one_saga_of_a_family_on_either_side() {
 }
 
 #[test]
-fn an_event_that_an_unknown_saga_may_have_got_is_reported_and_does_not_count() {
+fn an_event_that_an_unknown_saga_may_have_got_pauses_and_does_not_count_after_a_skip() {
     let remote =
         function!(|saga| Ok(10 * saga.send(AwaitInChild).await? + saga.send(AwaitApproval).await?));
     let local =
@@ -259,8 +277,8 @@ fn an_event_that_an_unknown_saga_may_have_got_is_reported_and_does_not_count() {
                 assert!(flow(within).await.is_err());
                 both.approve(number).await;
             }
+            assert_eq!(both.skip_paused().await, 1);
             assert_eq!(flow(MINUTE).await, Ok(12));
-            assert_eq!(both.findings(), ["saga-missed-events"]);
         });
     }
 }
@@ -321,7 +339,7 @@ fn an_event_that_may_have_counted_before_is_never_booked_again_in_silence() {
             both.copies.heal();
             host.sleep(5 * MINUTE).await;
             assert_eq!(charges(&both.shipping).await, booked);
-            assert_eq!(both.findings(), ["saga-missed-events"]);
+            assert_eq!(both.skip_paused().await, 1);
         });
     }
 }

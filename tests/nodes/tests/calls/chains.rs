@@ -122,7 +122,7 @@ fn the_sagas_at_the_end_of_a_chain_get_each_event_since_its_beginning_once() {
             host.sleep(MINUTE).await;
             assert_eq!(charges(payments).await, [9, 1, 2], "{follower_in:?}");
             for finding in nodes.iter().flat_map(|it| it.health().findings) {
-                assert!(!finding.code.starts_with("saga-"), "{follower_in:?}: {finding:?}");
+                assert!(!finding.code.starts_with("saga"), "{follower_in:?}: {finding:?}");
             }
         });
     }

@@ -4,6 +4,7 @@ mod called_sagas;
 mod causes;
 mod dropped_children;
 mod dropped_events;
+mod next_all;
 mod passed_causes;
 mod postponed;
 mod rounds;

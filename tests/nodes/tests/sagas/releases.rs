@@ -29,7 +29,7 @@ fn steps_may_be_added_reordered_and_named_and_a_recorded_timer_stands() {
     run(1, async |host| {
         let mut app = asleep(&host).await;
         let function = function!(|saga, partner, _| {
-            saga.run("new", || partner.call("new")).await?;
+            saga.run("new", || partner.call("new")).added().await?;
             let b = saga.send(note("b")).named("b").await?;
             saga.sleep(1000 * HOUR).await;
             Ok(b + &saga.run("a", || partner.call("changed")).await?)
@@ -199,7 +199,7 @@ fn sagas_that_schedules_steps_and_parents_begin_have_the_same_ids_in_each_journa
 }
 
 #[test]
-fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
+fn the_rehearsal_lists_the_sagas_that_would_pause_for_a_step_or_an_id() {
     /// Calls the partner with an id, and sleeps.
     async fn pay(saga: &Saga, partner: &Partner, step: &str, id: &str) -> Reply {
         let id = saga.id::<Uuid>(id).to_string();
@@ -215,14 +215,32 @@ fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
             saga.id::<Uuid>("added");
             pay(saga, it, "a", "x").await
         });
-        for (function, expected) in [
-            (with_another_id, None),
+        let without_step = function!(|saga, _, _| {
+            saga.sleep(10 * MINUTE).await;
+            saga.send(note("later")).await
+        });
+        let with_removed_step = function!(|saga, _, _| {
+            saga.removed("a");
+            saga.sleep(10 * MINUTE).await;
+            saga.send(note("later")).await
+        });
+        let behind_added_step = function!(|saga, it, _| {
+            saga.send(note("first")).added().await?;
+            pay(saga, it, "b", "x").await
+        });
+        for (function, fails, expected) in [
+            (with_another_id, false, None),
+            (with_removed_step, false, None),
+            (without_step, true, Some("write `saga.removed(\"a\")`")),
+            (behind_added_step, false, Some("has not reached the recorded step `a`")),
             (
                 function!(|saga, it, _| pay(saga, it, "b", "x").await),
+                true,
                 Some("new step `b` and has not asked for the recorded step `a`"),
             ),
             (
                 function!(|saga, it, _| pay(saga, it, "a", "y").await),
+                true,
                 Some("new name `y` and omits a name recorded at step `a`"),
             ),
         ] {
@@ -231,7 +249,7 @@ fn the_rehearsal_finds_a_renamed_step_and_warns_of_a_renamed_id() {
             let rehearsal = Box::pin(app.builder().backend(app.backend()).rehearse());
             let catga::status::Rehearsal { findings, warnings, .. } =
                 rehearsal.await.expect("opened");
-            assert_eq!(findings.is_empty(), expected.is_none_or(|it| it.starts_with("new name")));
+            assert_eq!(findings.len(), usize::from(fails), "{findings:?}");
             let all = [findings, warnings].concat();
             assert_eq!(all.len(), expected.iter().len(), "{all:?}");
             assert!(expected.is_none_or(|text| all[0].contains(text)), "{all:?}");
@@ -247,7 +265,7 @@ fn a_release_that_does_not_match_the_recorded_steps_keeps_nothing() {
         saga.send(note("B")).await
     }
     let after_a_new_step = function!(|saga, partner, _| {
-        saga.run("new", || partner.call("new")).await?;
+        saga.run("new", || partner.call("new")).added().await?;
         mismatch(saga, partner).await
     });
     for function in [function!(|saga, partner, _| mismatch(saga, partner).await), after_a_new_step]

@@ -80,8 +80,6 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
         }
         // The node repeats its rehearsal only after a minute.
         "rehearsal-failed" => has(Feature::Releases),
-        // A removed and an added step look like a renamed one.
-        "step-in-doubt" => has(Feature::Releases),
         // It stays until the next backup of this node.
         "work-failing" if finding.message.starts_with("task `backing up ") => {
             excuses.has_disk_refused

@@ -206,7 +206,7 @@ impl Shop {
             channel: None,
         };
         let order_id = saga.send(create).await?.order_id;
-        saga.send(NoteOrder { order_id, note: "held".into() }).await?;
+        saga.send(NoteOrder { order_id, note: "held".into() }).added().await?;
         saga.sleep(Duration::from_millis(100) * cmd.pieces).await;
         if let Some(other) = cmd.behind {
             saga.next::<OrderCancelled>(&other).await?;
@@ -221,8 +221,9 @@ impl Shop {
             customer_id: "ann".into(),
             channel: None,
         };
-        saga.send(create("gift")).named("gift").await?;
+        saga.send(create("gift")).named("gift").added().await?;
         let order_id = saga.send(create("lent")).named("lend").await?.order_id;
+        saga.removed("leaflet");
         saga.next::<OrderCancelled>(&cmd.behind).await?;
         saga.send(CancelOrder { order_id, reason: None }).await
     }

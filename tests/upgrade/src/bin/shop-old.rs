@@ -135,6 +135,8 @@ impl Shop {
             quantity: cmd.quantity,
             customer_id: "ann".into(),
         };
+        // Without this, the sagas of the new release would pause after a downgrade, until an operator skips the step.
+        saga.removed("gift");
         let order_id = saga.send(create("lent")).named("lend").await?.order_id;
         saga.send(create("leaflet")).named("leaflet").await?;
         saga.next::<OrderCancelled>(&cmd.behind).await?;

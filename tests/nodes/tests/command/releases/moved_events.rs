@@ -280,9 +280,11 @@ fn an_event_that_is_renamed_between_two_waits_pauses_and_an_added_wait_does_not(
             function!(|saga, _, _| Ok([$(saga.next::<$event>("a").await?.text),*].concat()))
         };
     }
-    for (new, pauses, answer) in
-        [(awaiting!(Written, Written), true, "bc"), (awaiting!(Written, Noted), false, "ba")]
-    {
+    let added = function!(|saga, _, _| {
+        let written = saga.next::<Written>("a").added().await?.text;
+        Ok(written + &saga.next::<Noted>("a").await?.text)
+    });
+    for (new, pauses, answer) in [(awaiting!(Written, Written), true, "bc"), (added, false, "ba")] {
         run(1, async |host| {
             let mut app = TestApp::start(&host, awaiting!(Noted, Noted)).await;
             app.begin().await;
@@ -309,9 +311,9 @@ fn an_added_wait_with_further_steps_is_no_renamed_event() {
         Ok(saga.next::<Noted>("a").await?.text + &saga.next::<Noted>("b").await?.text)
     });
     let new = function!(|saga, _, _| {
-        let written = saga.next::<Written>("a").await?.text;
+        let written = saga.next::<Written>("a").added().await?.text;
         saga.run("mail", || async { Answer::<(), Refused>::Ok(()) }).await?;
-        let written = written + &saga.next::<Written>("a").await?.text;
+        let written = written + &saga.next::<Written>("a").added().await?.text;
         Ok(written + &saga.next::<Noted>("a").await?.text + &saga.next::<Noted>("b").await?.text)
     });
     run(1, async |host| {

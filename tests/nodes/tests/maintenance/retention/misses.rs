@@ -38,7 +38,7 @@ fn a_live_reader_is_counted_only_if_it_has_missed_one_of_its_events() {
 }
 
 #[test]
-fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
+fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted_and_pauses() {
     run(1, async |host| {
         let function = function!(|saga, _, _| {
             saga.sleep(HOUR).await;
@@ -51,7 +51,11 @@ fn a_saga_that_begins_to_wait_after_its_event_is_forgotten_is_counted() {
         app.pass(2 * HOUR).await;
         let misses = misses(app.node());
         assert!(matches!(&misses[..], [one] if one.starts_with(r#"{kind="saga""#)), "{misses:?}");
-        app.assert_warns("may have missed").await;
+        app.assert_blocked(SagaState::Paused, "choose a longer `ended`").await;
+        app.saga().accept().await.expect_err("the event is gone");
+        app.saga().skip().await.expect("paused");
+        change(app.node(), 1, &[Fill(1)]).await.expect("filled");
+        assert_eq!(app.answer().await, ok("got"));
     });
 }
 

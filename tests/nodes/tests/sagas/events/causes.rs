@@ -220,8 +220,8 @@ fn later_rounds_get_the_early_events_that_no_other_round_has_got() {
 }
 
 #[test]
-fn a_round_that_loses_its_event_to_a_later_one_is_a_finding() {
-    for restarts in [false, true] {
+fn a_round_that_loses_its_event_to_a_later_one_pauses() {
+    for (restarts, is_accepted) in [(false, false), (true, true)] {
         run(1, async |host| {
             let function = function!(|saga, _, number| {
                 saga.sleep(if number == 0 { 3 * MINUTE } else { SECOND }).await;
@@ -237,7 +237,17 @@ fn a_round_that_loses_its_event_to_a_later_one_is_a_finding() {
             }
             app.pass(2 * MINUTE).await;
             assert_eq!(app.notes().await, ["paid"]);
-            assert!(app.node().health().degraded.concat().contains("passed over an event"));
+
+            let page = app.node().sagas().list(Some(SagaState::Paused), "", 1).await;
+            let paused = page.expect("listed").items.pop().expect("it is paused");
+            assert!(paused.reason.as_ref().is_some_and(|it| it.contains("asked for it first")));
+            let owner = paused.principal.as_deref();
+            let saga = app.node().sagas().get(&paused.command, &paused.key, owner);
+            if is_accepted { saga.accept().await } else { saga.skip().await }.expect("paused");
+            app.pass(SECOND).await;
+            assert_eq!(app.notes().await.len(), 1 + usize::from(is_accepted));
+            let state = saga.status().await.expect("it exists").summary.state;
+            assert_eq!(state, if is_accepted { SagaState::Ended } else { SagaState::Waiting });
         });
     }
 }
@@ -349,7 +359,7 @@ fn after_a_release_only_the_first_event_of_another_type_wakes_a_saga() {
 }
 
 #[test]
-fn an_event_that_two_sagas_of_a_series_get_is_a_finding() {
+fn each_saga_that_one_transaction_sends_for_another_time_gets_the_same_event() {
     let shared = function!(|saga, _, _| note_next(saga, "0").await);
     let own = function!(|saga, _, number| note_next(saga, &number.to_string()).await);
     let by_child = function!(|saga, _, number| match number {
@@ -361,11 +371,11 @@ fn an_event_that_two_sagas_of_a_series_get_is_a_finding() {
         note_next(saga, "0").await
     });
     for (function, gap, restarts, expected) in [
-        (shared, MINUTE, true, ("aa", true)),
-        (by_child, MINUTE, true, ("aa", true)),
-        (slow_first, MINUTE, false, ("aa", true)),
-        (own, MINUTE, true, ("ab", false)),
-        (shared, Duration::ZERO, false, ("aa", false)),
+        (shared, MINUTE, true, "aa"),
+        (by_child, MINUTE, true, "aa"),
+        (slow_first, MINUTE, false, "aa"),
+        (own, MINUTE, true, "ab"),
+        (shared, Duration::ZERO, false, "aa"),
     ] {
         run(1, async |host| {
             let mut app = TestApp::start(&host, function).await;
@@ -381,22 +391,7 @@ fn an_event_that_two_sagas_of_a_series_get_is_a_finding() {
                 app.restart().await;
             }
             app.pass(3 * MINUTE).await;
-            assert_eq!((&*app.notes().await.concat(), app.finds("saga-event-shared")), expected);
+            assert_eq!(app.notes().await.concat(), expected);
         });
     }
-}
-
-#[test]
-fn an_event_that_two_waiting_sagas_of_a_series_get_at_once_is_a_finding() {
-    run(1, async |host| {
-        let app = TestApp::start(&host, function!(|saga, _, _| note_next(saga, "in").await)).await;
-        let sent = app.transact(|tx| {
-            (0..2).for_each(|it| _ = tx.send(Flow { number: 1 }).after(MINUTE * it));
-        });
-        sent.await.expect("sent");
-        app.pass(2 * MINUTE).await;
-        app.publish("in", "a").await;
-        app.pass(SECOND).await;
-        assert!(app.finds("saga-event-shared"));
-    });
 }

@@ -1,4 +1,4 @@
-//! A child that waits for an event which a dropped child has got is a finding.
+//! A saga that waits for an event which a dropped child has got is paused.
 
 use std::pin::pin;
 
@@ -13,7 +13,7 @@ const WITH_DEADLINE: u64 = 6;
 const COMPENSATED: u64 = 7;
 const REMINDING: u64 = 8;
 const USED: u64 = 9;
-const NAMED: u64 = 10;
+const MARKED: u64 = 10;
 const SLEEPING: u64 = 11;
 
 async fn send(saga: &Saga, number: u64) -> Reply {
@@ -41,7 +41,7 @@ async fn child(saga: &Saga, number: u64) -> Reply {
             _ = join(x(), remind).await;
         }
         USED => _ = saga.send(note(&x().await?.text)).await,
-        NAMED => _ = x().named("first").await,
+        MARKED => return Ok(x().may_miss_events().await?.text),
         SLEEPING => {
             saga.sleep(SECOND).await;
             return ok("");
@@ -51,10 +51,10 @@ async fn child(saga: &Saga, number: u64) -> Reply {
     Ok(saga.next::<Noted>("y").await?.text)
 }
 
-/// Whether there is the finding if a parent runs `$first`, and then sends the child `$later`.
-macro_rules! is_reported {
+/// Whether a saga is paused if a parent runs `$first`, and then sends the child `$later`.
+macro_rules! pauses {
     (|$saga:ident| $first:expr, $later:expr) => {
-        finds(function!(|$saga, _, number| {
+        pauses_with(function!(|$saga, _, number| {
             if number > 0 {
                 return child($saga, number).await;
             }
@@ -64,7 +64,13 @@ macro_rules! is_reported {
     };
 }
 
-fn finds(function: Function) -> bool {
+/// The keys of the paused sagas.
+async fn paused(app: &TestApp) -> Vec<String> {
+    let page = app.node().sagas().list(Some(SagaState::Paused), "", 100).await.expect("listed");
+    page.items.into_iter().map(|saga| saga.key).collect()
+}
+
+fn pauses_with(function: Function) -> bool {
     run(1, async |host| {
         let mut app = TestApp::start(&host, function).await;
         app.begin().await;
@@ -72,7 +78,7 @@ fn finds(function: Function) -> bool {
         app.pass(SECOND).await;
         app.restart().await;
         app.pass(2 * MINUTE).await;
-        app.finds("saga-event-dropped")
+        !paused(&app).await.is_empty()
     })
 }
 
@@ -82,17 +88,17 @@ async fn for_a_minute(saga: &Saga, numbers: &[u64]) {
 }
 
 #[test]
-fn the_event_of_a_dropped_child_is_a_finding() {
+fn the_event_of_a_dropped_child_pauses_the_saga_that_would_miss_it() {
     let found = [
-        is_reported!(|saga| for_a_minute(saga, &[BOTH]).await, BOTH),
-        is_reported!(|saga| saga.send(Flow { number: BOTH }).within(MINUTE).await, X),
-        is_reported!(|saga| send(saga, WITH_DEADLINE).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[NESTED]).await, NESTED),
-        is_reported!(|saga| for_a_minute(saga, &[OF_CHILDREN]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[COMPENSATED]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[REMINDING]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[X, Y]).await, X),
-        is_reported!(
+        pauses!(|saga| for_a_minute(saga, &[BOTH]).await, BOTH),
+        pauses!(|saga| saga.send(Flow { number: BOTH }).within(MINUTE).await, X),
+        pauses!(|saga| send(saga, WITH_DEADLINE).await, X),
+        pauses!(|saga| for_a_minute(saga, &[NESTED]).await, NESTED),
+        pauses!(|saga| for_a_minute(saga, &[OF_CHILDREN]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[COMPENSATED]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[REMINDING]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[X, Y]).await, X),
+        pauses!(
             |saga| {
                 let held = select(saga.send(Flow { number: X }), saga.sleep(SECOND / 2)).await;
                 saga.sleep(MINUTE).await;
@@ -105,14 +111,14 @@ fn the_event_of_a_dropped_child_is_a_finding() {
 }
 
 #[test]
-fn an_event_that_is_answered_used_named_or_not_awaited_again_is_no_finding() {
+fn an_event_that_is_answered_used_marked_or_not_awaited_again_does_not_pause() {
     let found = [
-        is_reported!(|saga| for_a_minute(saga, &[X]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[USED]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[NAMED]).await, X),
-        is_reported!(|saga| for_a_minute(saga, &[BOTH]).await, Y),
-        is_reported!(|saga| for_a_minute(saga, &[SLEEPING, Y]).await, SLEEPING),
-        is_reported!(|saga| for_a_minute(saga, &[X, WITH_DEADLINE]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[X]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[USED]).await, X),
+        pauses!(|saga| for_a_minute(saga, &[BOTH]).await, MARKED),
+        pauses!(|saga| for_a_minute(saga, &[BOTH]).await, Y),
+        pauses!(|saga| for_a_minute(saga, &[SLEEPING, Y]).await, SLEEPING),
+        pauses!(|saga| for_a_minute(saga, &[X, WITH_DEADLINE]).await, X),
     ];
     assert_eq!(found, [false; 6]);
 }
@@ -139,12 +145,44 @@ fn later_children_do_not_each_replay_all_dropped_ones() {
         app.pass(70 * SECOND).await;
         let replays = app.partner.calls().iter().filter(|it| *it == "replay").count();
         assert!(replays < 10 * CHILDREN, "{replays}");
-        assert!(app.finds("saga-event-dropped"));
+        assert_eq!(paused(&app).await.len(), CHILDREN);
     });
 }
 
 #[test]
-fn a_long_loop_of_children_is_no_finding_until_its_join_loses() {
+fn a_parent_does_not_time_out_a_child_that_is_paused_for_an_event() {
+    let function = function!(|saga, _, number| {
+        if number > 0 {
+            return child(saga, number).await;
+        }
+        for _ in 0..5 {
+            if let Ok(text) = saga.send(Flow { number: BOTH }).within(MINUTE).await {
+                return Ok(text);
+            }
+        }
+        REFUSED
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.assert_blocked(SagaState::Paused, "is a child that is paused").await;
+        app.restart().await;
+        app.publish("y", "b").await;
+        app.pass(10 * MINUTE).await;
+
+        let page = app.node().sagas().list(Some(SagaState::Paused), "", 3).await.expect("listed");
+        let child = page.items.iter().find(|saga| saga.key != "k").expect("the child is paused");
+        let child = app.node().sagas().get(&child.command, &child.key, child.principal.as_deref());
+        child.accept().await.expect("paused");
+        app.pass(SECOND).await;
+        app.saga().retry().await.expect("paused");
+        assert_eq!(app.answer().await, ok("b"));
+    });
+}
+
+#[test]
+fn a_long_loop_of_children_does_not_pause_until_its_join_loses() {
     let function = function!(|saga, _, number| {
         if number > 0 {
             return child(saga, number).await;
@@ -160,9 +198,12 @@ fn a_long_loop_of_children_is_no_finding_until_its_join_loses() {
             app.publish(book, "a").await;
             app.pass(SECOND / 20).await;
         }
-        assert!(!app.finds("saga-events-unchecked") && !app.finds("saga-event-dropped"));
+        assert_eq!(paused(&app).await, [""; 0]);
         app.publish("x", "a").await;
         app.pass(2 * MINUTE).await;
-        assert!(app.finds("saga-event-dropped"));
+        app.assert_blocked(SagaState::Paused, "has dropped its reply").await;
+        app.saga().skip().await.expect("paused");
+        app.pass(SECOND).await;
+        assert_eq!(paused(&app).await, [""; 0]);
     });
 }

@@ -1,8 +1,9 @@
-//! A saga that waits again for an event which a dropped future has got is a finding.
+//! A saga that waits again for an event which a dropped future has got is paused.
 
 use std::pin::pin;
 
 use catga_tests::office::*;
+use futures_util::future::try_join;
 
 /// Waits a minute for both events.
 async fn both(saga: &Saga) -> Option<Reply> {
@@ -13,7 +14,8 @@ async fn both(saga: &Saga) -> Option<Reply> {
     }
 }
 
-/// The answer and whether there is the finding, if `x` gets an event, and 90 s later `y` and `x` get one.
+/// The answer and whether the saga has paused, if `x` gets an event, and 90 s later `y` and `x` get one. An operator
+/// skips the dropped event.
 fn outcome(function: Function) -> (Reply, bool) {
     run(1, async |host| {
         let mut app = TestApp::start(&host, function).await;
@@ -24,12 +26,35 @@ fn outcome(function: Function) -> (Reply, bool) {
         app.pass(90 * SECOND).await;
         app.publish("y", "b").await;
         app.publish("x", "c").await;
-        (app.answer().await, app.finds("saga-event-dropped"))
+        app.pass(SECOND).await;
+        let has_paused = app.saga().skip().await.is_ok();
+        (app.answer().await, has_paused)
     })
 }
 
 #[test]
-fn a_later_wait_for_the_event_of_a_dropped_join_is_a_finding() {
+fn a_paused_saga_stays_paused_over_a_restart_and_gets_the_event_after_an_accept() {
+    let function = function!(|saga, _, _| loop {
+        if let Some(reply) = both(saga).await {
+            return reply;
+        }
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.assert_blocked(SagaState::Paused, "version 1 of book/x").await;
+        app.restart().await;
+        app.assert_warns("the function has dropped it").await;
+        app.assert_blocked(SagaState::Paused, "version 1 of book/x").await;
+        app.publish("y", "b").await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("ab"));
+    });
+}
+
+#[test]
+fn a_later_wait_for_the_event_of_a_dropped_join_pauses() {
     let in_loop = function!(|saga, _, _| loop {
         if let Some(reply) = both(saga).await {
             return reply;
@@ -63,13 +88,18 @@ fn a_later_wait_for_the_event_of_a_dropped_join_is_a_finding() {
         select(pin!(join(saga.next::<Noted>("x"), saga.next::<Noted>("y"))), patience).await;
         Ok(saga.next::<Noted>("x").await?.text)
     });
+    let by_timeout = function!(|saga, _, _| {
+        let (x, y) = (saga.next::<Noted>("x"), saga.next::<Noted>("y"));
+        _ = try_join(x.named("first"), y.within(MINUTE)).await;
+        Ok(saga.next::<Noted>("x").await?.text)
+    });
     assert_eq!([in_loop, in_runs].map(outcome), [(ok("cb"), true), (ok("cb"), true)]);
-    let outcomes = [alone, in_sequence, with_timer, to_several_steps].map(outcome);
-    assert_eq!(outcomes, [(); 4].map(|()| (ok("c"), true)));
+    let outcomes = [alone, in_sequence, with_timer, to_several_steps, by_timeout].map(outcome);
+    assert_eq!(outcomes, [(); 5].map(|()| (ok("c"), true)));
 }
 
 #[test]
-fn an_event_that_is_kept_used_named_or_not_awaited_again_is_no_finding() {
+fn an_event_that_is_kept_used_marked_or_not_awaited_again_does_not_pause() {
     let kept = function!(|saga, _, _| {
         let mut both = pin!(join(saga.next::<Noted>("x"), saga.next::<Noted>("y")));
         loop {
@@ -83,8 +113,8 @@ fn an_event_that_is_kept_used_named_or_not_awaited_again_is_no_finding() {
         select(both, saga.next::<Noted>("cancelled")).await;
         Ok(saga.next::<Noted>("x").await?.text)
     });
-    let named = function!(|saga, _, _| {
-        let both = pin!(join(saga.next::<Noted>("x").named("first"), saga.next::<Noted>("y")));
+    let marked = function!(|saga, _, _| {
+        let both = pin!(join(saga.next::<Noted>("x").may_miss_events(), saga.next::<Noted>("y")));
         select(both, saga.sleep(MINUTE)).await;
         Ok(saga.next::<Noted>("x").await?.text)
     });
@@ -101,7 +131,7 @@ fn an_event_that_is_kept_used_named_or_not_awaited_again_is_no_finding() {
         Ok(batch + &saga.next::<Noted>("x").await?.text)
     });
     let ends = function!(|saga, _, _| both(saga).await.unwrap_or(REFUSED));
-    let outcomes = [kept, wins, named, used, in_batches, ends].map(outcome);
+    let outcomes = [kept, wins, marked, used, in_batches, ends].map(outcome);
     let answers = [ok("ab"), ok("c"), ok("c"), ok("c"), ok("ac"), REFUSED];
     assert_eq!(outcomes, answers.map(|answer| (answer, false)));
 }
@@ -118,19 +148,16 @@ async fn drop_after_pairs(saga: &Saga, rounds: u64) -> Reply {
 }
 
 #[test]
-fn the_search_for_dropped_events_goes_on_or_says_that_it_has_ended() {
-    let findings = |number| {
-        run(1, async |host| {
-            let function = function!(|saga, _, rounds| drop_after_pairs(saga, rounds).await);
-            let app = TestApp::start(&host, function).await;
-            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
-            let pairs = (0..number).flat_map(|_| ["x", "y"]);
-            for book in pairs.chain(["x", "stop"]) {
-                app.publish(book, "").await;
-            }
-            app.pass(2 * MINUTE).await;
-            ["saga-event-dropped", "saga-events-unchecked"].map(|code| app.finds(code))
-        })
-    };
-    assert_eq!([20, 100].map(findings), [[true, false], [false, true]]);
+fn the_search_for_dropped_events_goes_on_after_many_joins_that_have_won() {
+    const ROUNDS: u64 = 20;
+    run(1, async |host| {
+        let function = function!(|saga, _, _| drop_after_pairs(saga, ROUNDS).await);
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        let pairs = (0..ROUNDS).flat_map(|_| ["x", "y"]);
+        for book in pairs.chain(["x", "stop"]) {
+            app.publish(book, "").await;
+        }
+        app.assert_blocked(SagaState::Paused, "version 21 of book/x").await;
+    });
 }

@@ -1,8 +1,6 @@
-//! A saga whose named send has replaced another counts events from the replacement, and tells of earlier ones.
+//! A saga whose named send has replaced another gets the events since the first send.
 
 use catga_tests::office::*;
-
-const MISSED: &str = "saga-missed-events";
 
 const WAITS: Function = function!(|saga, _, _| {
     let event = saga.next::<Noted>("in").within(SECOND).await;
@@ -49,18 +47,22 @@ impl Planner {
     }
 }
 
-/// Runs the transactions, restarts, and compares the event that the saga has got and whether it is reported.
-fn check(transactions: &[fn(&mut Tx)], got: &str, is_reported: bool) {
+/// Runs the transactions, restarts, and lets the saga begin.
+async fn postpone(app: &mut TestApp, transactions: &[fn(&mut Tx)]) {
+    for transaction in transactions {
+        app.transact(*transaction).await.expect("recorded");
+        app.pass(SECOND).await;
+    }
+    app.restart().await;
+    app.pass(2 * MINUTE).await;
+}
+
+/// Compares the event that the saga has got after the transactions.
+fn check(transactions: &[fn(&mut Tx)], got: &str) {
     run(1, async |host| {
         let mut app = TestApp::start_with(&host, WAITS, |it| it.service(|_| Planner)).await;
-        for transaction in transactions {
-            app.transact(*transaction).await.expect("recorded");
-            app.pass(SECOND).await;
-        }
-        app.restart().await;
-        app.pass(2 * MINUTE).await;
+        postpone(&mut app, transactions).await;
         assert_eq!(app.notes().await, [got]);
-        assert_eq!(app.finds(MISSED), is_reported);
     });
 }
 
@@ -69,50 +71,96 @@ fn pay(tx: &mut Tx) {
 }
 
 #[test]
-fn an_event_before_any_replacement_is_a_finding() {
-    check(&[plan, pay, plan], "", true);
-    check(&[plan, pay, plan, plan], "", true);
+fn the_saga_gets_an_event_before_any_replacement() {
+    check(&[plan, pay, plan], "paid");
+    check(&[plan, pay, plan, plan], "paid");
+    check(&[plan, plan, pay], "paid");
 }
 
 #[test]
-fn so_it_is_if_a_subscriber_postpones_the_saga() {
+fn so_it_does_if_a_subscriber_postpones_it() {
     let ask = |tx: &mut Tx| tx.append(noted("orders", "plan"));
-    check(&[ask, pay, ask], "", true);
+    check(&[ask, pay, ask], "paid");
 }
 
 #[test]
-fn so_it_is_if_a_postponed_command_begins_the_saga() {
+fn so_it_does_if_a_postponed_command_begins_it() {
     let begin = |tx: &mut Tx| _ = tx.send(Begin {}).after(MINUTE).named("begin");
-    check(&[begin, pay, begin], "", true);
+    check(&[begin, pay, begin], "paid");
 }
 
 #[test]
-fn so_it_is_in_a_round_that_the_postponed_saga_begins() {
+fn so_it_does_in_a_round_that_a_postponed_saga_begins() {
     let begin = |tx: &mut Tx| _ = tx.send(BeginOnEvent {}).after(MINUTE).named("begin");
     let go = |tx: &mut Tx| tx.append(noted("go", ""));
-    check(&[begin, begin, pay, go], "paid", false);
-    check(&[begin, pay, begin, go], "", true);
+    check(&[begin, begin, pay, go], "paid");
+    check(&[begin, pay, begin, go], "paid");
 }
 
 #[test]
-fn other_events_and_a_new_beginning_are_no_finding() {
-    check(&[pay, plan, plan], "", false);
-    check(&[plan, plan, pay], "paid", false);
-    check(&[plan, pay, plan, plan_anew], "", false);
+fn events_before_the_first_send_or_a_new_beginning_do_not_count() {
+    check(&[pay, plan, plan], "");
+    check(&[plan, pay, plan, plan_anew], "");
 }
 
 #[test]
-fn the_events_that_postpone_a_watchdog_are_no_finding() {
-    let ping = |tx: &mut Tx| tx.append(noted("in", "plan"));
-    check(&[ping, ping, ping], "", false);
+fn a_postponed_instalment_does_not_get_the_payment_of_an_earlier_one() {
+    run(1, async |host| {
+        let mut app = TestApp::start_with(&host, WAITS, |it| it.service(|_| Planner)).await;
+        let both = |tx: &mut Tx| {
+            pay(tx);
+            tx.send(Begin {});
+            tx.send(Begin {}).after(MINUTE).named("second");
+        };
+        let later = |tx: &mut Tx| _ = tx.send(Begin {}).after(MINUTE).named("second");
+        postpone(&mut app, &[both, later]).await;
+        assert_eq!(app.notes().await, ["paid", ""]);
+    });
+}
+
+fn edit(tx: &mut Tx, text: &str) {
+    tx.append(noted("in", text));
+    plan(tx);
 }
 
 #[test]
-fn nor_are_those_of_the_commands_that_postpone_a_debounce() {
-    let edit = |tx: &mut Tx| {
+fn a_saga_that_the_awaited_events_have_postponed_pauses() {
+    let ping: fn(&mut Tx) = |tx| tx.append(noted("in", "plan"));
+    let watchdog = [ping; 3];
+    let debounce: [fn(&mut Tx); 3] = [|tx| edit(tx, "a"), |tx| edit(tx, "b"), |tx| edit(tx, "c")];
+    for (transactions, is_accepted, got) in
+        [(watchdog, false, ""), (debounce, false, "c"), (debounce, true, "a")]
+    {
+        run(1, async |host| {
+            let mut app = TestApp::start_with(&host, WAITS, |it| it.service(|_| Planner)).await;
+            postpone(&mut app, &transactions).await;
+            let page = app.node().sagas().list(Some(SagaState::Paused), "", 1).await;
+            let paused = page.expect("listed").items.pop().expect("it is paused");
+            assert!(paused.reason.as_ref().is_some_and(|it| it.contains("call `tx.unsend`")));
+
+            let owner = paused.principal.as_deref();
+            let saga = app.node().sagas().get(&paused.command, &paused.key, owner);
+            if is_accepted { saga.accept().await } else { saga.skip().await }.expect("paused");
+            app.pass(MINUTE).await;
+            assert_eq!(app.notes().await, [got]);
+        });
+    }
+}
+
+#[test]
+fn it_does_not_pause_with_an_unsend_or_a_marked_wait() {
+    let edit_anew = |tx: &mut Tx| {
         pay(tx);
-        plan(tx);
+        plan_anew(tx);
     };
-    check(&[edit, edit, edit], "paid", false);
-    check(&[edit, plan], "", true);
+    check(&[|tx| edit(tx, "a"), edit_anew], "paid");
+
+    let marked = function!(|saga, _, _| {
+        saga.send(note(&saga.next::<Noted>("in").may_miss_events().await?.text)).await
+    });
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, marked).await;
+        postpone(&mut app, &[|tx| edit(tx, "a"), |tx| edit(tx, "b")]).await;
+        assert_eq!(app.notes().await, ["b"]);
+    });
 }

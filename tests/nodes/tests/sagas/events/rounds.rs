@@ -64,7 +64,8 @@ fn a_slow_round_does_not_get_the_event_of_a_forgotten_one() {
         app.restart().await;
         app.pass(20 * MINUTE).await;
         assert_eq!(app.notes().await, ["1"]);
-        app.assert_warns("passed over an event").await;
+        let page = app.node().sagas().list(Some(SagaState::Paused), "", 2).await;
+        assert_eq!(page.expect("listed").items.len(), 1);
     });
 }
 

@@ -61,7 +61,10 @@ async fn a_stored_send_knows_the_one_that_it_has_replaced() {
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/postponed-saga"), dir.path());
     let node = start(dir.path()).await;
-    let is_told = || node.health().findings.iter().any(|it| it.code == "saga-missed-events");
-    Wait::secs(30).until("the saga tells of the payment", is_told).await;
+    let has_ended = async || {
+        let events = node.events().page(100).await.expect("read").events;
+        events.iter().any(|event| &*event.name == "catga.saga.ended")
+    };
+    Wait::secs(30).until_async("the saga gets the payment", has_ended).await;
     node.shutdown().await;
 }

@@ -87,7 +87,7 @@ async fn write(dir: &Path) {
 
 /// `GOLDEN_SERIES=DIR` writes such a directory.
 #[tokio::test]
-async fn stored_sagas_keep_their_series_and_their_private_reasons() {
+async fn stored_sagas_of_a_series_share_their_event_and_keep_their_private_reasons() {
     if let Some(dir) = std::env::var_os("GOLDEN_SERIES") {
         write(dir.as_ref()).await;
     }
@@ -102,9 +102,9 @@ async fn stored_sagas_keep_their_series_and_their_private_reasons() {
         assert_eq!(failure.to_string(), expected);
         assert!(format!("{:?}", status.answer).contains(reason));
     }
-    let is_shared = || node.health().findings.iter().any(|it| it.code == "saga-event-shared");
-    assert!(!is_shared());
     node.publish(posted("approved")).await.expect("recorded");
-    Wait::secs(30).until("the open saga knows its series", is_shared).await;
+    let have_ended =
+        async || node.sagas().list(None, "", 1).await.is_ok_and(|it| it.items.is_empty());
+    Wait::secs(30).until_async("the open saga gets the payment too", have_ended).await;
     node.shutdown().await;
 }

@@ -57,7 +57,9 @@ async fn until_paid(saga: &Saga) -> Reply {
 }
 
 async fn book(saga: &Saga, partner: &Partner, what: &str) -> Reply {
-    let booking = saga.run(what, || partner.call(what)).await?;
+    let step = saga.run(what, || partner.call(what));
+    let step = if what == "hotel" { step } else { step.added() };
+    let booking = step.await?;
     saga.compensate(note(&format!("undo {booking}")));
     Ok(booking)
 }

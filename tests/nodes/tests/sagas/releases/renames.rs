@@ -53,15 +53,38 @@ fn a_step_with_another_name_or_command_pauses_and_is_accepted() {
 }
 
 #[test]
-fn an_added_step_runs_and_a_renamed_one_behind_it_runs_after_a_skip() {
+fn an_inserted_step_pauses_until_it_is_marked_or_skipped() {
     let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
-    let new = function!(|it, partner, _| call(it, partner, &["added", "a", "c"]).await);
+    let unmarked = function!(|it, partner, _| call(it, partner, &["new", "a", "b"]).await);
+    let marked = function!(|it, partner, _| {
+        it.run("new", || partner.call("new")).added().await?;
+        call(it, partner, &["a", "b"]).await
+    });
+    for is_marked in [true, false] {
+        released(former, unmarked, async |app| {
+            app.assert_blocked(SagaState::Paused, "write `.added()` on an added step").await;
+            assert_eq!(app.partner.calls(), ["a", "b"]);
+            if is_marked {
+                app.release(marked).await;
+            } else {
+                app.saga().skip().await.expect("paused");
+            }
+            assert_eq!(app.answer().await, ok("paid"));
+            assert_eq!(app.partner.calls(), ["a", "b", "new"]);
+        });
+    }
+}
+
+#[test]
+fn a_renamed_step_behind_an_added_one_pauses_and_runs_after_a_skip() {
+    let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
+    let new = function!(|it, partner, _| {
+        it.run("added", || partner.call("added")).added().await?;
+        call(it, partner, &["a", "c"]).await
+    });
     released(former, new, async |app| {
-        app.assert_blocked(
-            SagaState::Paused,
-            "new step `c` and has not asked for the recorded step `b`",
-        )
-        .await;
+        let why = "new step `c` and has not asked for the recorded step `b`";
+        app.assert_blocked(SagaState::Paused, why).await;
         app.saga().skip().await.expect("paused");
         assert_eq!(app.answer().await, ok("paid"));
         assert_eq!(app.partner.calls(), ["a", "b", "added", "c"]);
@@ -69,48 +92,78 @@ fn an_added_step_runs_and_a_renamed_one_behind_it_runs_after_a_skip() {
 }
 
 #[test]
-fn a_downgrade_does_not_repeat_a_step_that_has_run_under_its_new_name() {
+fn an_open_step_that_is_renamed_pauses_and_so_does_the_downgrade() {
     async fn priced(saga: &Saga, partner: &Partner, name: &str) -> Reply {
         let price = saga.run(name, || partner.call(name)).await?;
         until_paid(saga).await.map(|_| price)
     }
     let quote = function!(|it, partner, _| priced(it, partner, "quote").await);
     let price = function!(|it, partner, _| priced(it, partner, "price").await);
-    // The step succeeds in the last of these releases. Then the one before it comes back.
-    let cases = [(vec![quote, price], "price"), (vec![quote, price, quote], "quote")];
-    for ((releases, name), is_same_time) in cases.iter().flat_map(|it| [(it, false), (it, true)]) {
-        run(1, async |host| {
-            let mut app = TestApp::start(&host, quote).await;
-            app.partner.fail_only(&["quote", "price"]);
-            let began = host.wall();
-            app.begin().await;
-            for release in &releases[1..] {
-                app.pass(SECOND).await;
-                if is_same_time {
-                    host.set_wall(began);
-                }
-                app.release(*release).await;
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, quote).await;
+        app.partner.fail_only(&["quote"]);
+        app.begin().await;
+        app.release(price).await;
+        app.assert_blocked(SagaState::Paused, "has not asked for the recorded step `quote`").await;
+        app.saga().accept().await.expect("paused");
+        app.pass(MINUTE).await;
+
+        app.release(quote).await;
+        app.publish("paid", "paid").await;
+        app.assert_blocked(SagaState::Paused, "has not asked for the recorded step `price`").await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("price"));
+    });
+}
+
+#[test]
+fn a_step_after_a_missing_one_pauses_until_that_is_declared_as_removed() {
+    async fn without_b(saga: &Saga, partner: &Partner) -> Reply {
+        call(saga, partner, &["a"]).await?;
+        saga.run("c", || partner.call("c")).await?;
+        saga.run("d", || partner.call("d")).await
+    }
+    let former = function!(|it, partner, _| {
+        it.run("a", || partner.call("a")).await?;
+        it.run(&("b", 1_u32), || partner.call("b")).await?;
+        until_paid(it).await
+    });
+    let unmarked = function!(|it, partner, _| without_b(it, partner).await);
+    let marked = function!(|it, partner, _| {
+        it.removed("b");
+        without_b(it, partner).await
+    });
+    for is_marked in [true, false] {
+        released(former, unmarked, async |app| {
+            app.assert_blocked(SagaState::Paused, "`saga.removed(\"b/1\")`").await;
+            if is_marked {
+                app.release(marked).await;
+            } else {
+                app.saga().skip().await.expect("paused");
             }
-            app.partner.fail_only(&[]);
-            app.pass(MINUTE).await;
-            app.release(releases[releases.len() - 2]).await;
-            app.publish("paid", "paid").await;
-            let why = format!("has not asked for the recorded step `{name}`");
-            app.assert_blocked(SagaState::Paused, &why).await;
-            app.saga().accept().await.expect("paused");
-            assert_eq!(app.answer().await, ok(name));
+            assert_eq!(app.answer().await, ok("d"));
+            assert_eq!(app.partner.calls(), ["a", "b", "c", "d"]);
         });
     }
 }
 
 #[test]
-fn a_step_after_the_recorded_ones_is_not_taken_for_a_removed_one() {
-    let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
-    let new = function!(|it, partner, _| {
-        call(it, partner, &["a"]).await?;
-        it.run("c", || partner.call("c")).await
+fn a_renamed_wait_that_has_its_event_pauses() {
+    async fn wait(saga: &Saga, name: &str) -> Reply {
+        let text = saga.next::<Noted>("in").named(name).await?.text;
+        until_paid(saga).await.map(|_| text)
+    }
+    run(1, async |host| {
+        let mut app = TestApp::start(&host, function!(|it, _, _| wait(it, "old").await)).await;
+        app.begin().await;
+        app.publish("in", "a").await;
+        app.pass(SECOND).await;
+        app.release(function!(|it, _, _| wait(it, "new").await)).await;
+        app.publish("paid", "paid").await;
+        app.assert_blocked(SagaState::Paused, "has not asked for the recorded step `old`").await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("a"));
     });
-    released(former, new, async |app| assert_eq!(app.answer().await, ok("c")));
 }
 
 #[test]
@@ -171,6 +224,23 @@ fn an_open_call_is_not_repeated_with_another_id() {
 }
 
 #[test]
+fn a_refund_does_not_get_another_id_than_its_charge() {
+    async fn pay(saga: &Saga, partner: &Partner, name: &str) -> Reply {
+        let id = saga.id::<Uuid>(name).to_string();
+        saga.run("charge", || partner.call(&id)).await?;
+        until_paid(saga).await?;
+        saga.run("refund", || partner.call(&id)).await
+    }
+    let former = function!(|it, partner, _| pay(it, partner, "x").await);
+    released(former, function!(|it, partner, _| pay(it, partner, "y").await), async |app| {
+        app.assert_blocked(SagaState::Paused, "restore the call with the former name").await;
+        app.release(former).await;
+        let id = app.answer().await.expect("it is refunded");
+        assert_eq!(app.partner.calls(), [id.as_str(); 2]);
+    });
+}
+
+#[test]
 fn an_open_call_is_not_repeated_with_another_name_and_id() {
     async fn pay(saga: &Saga, partner: &Partner, name: &str) -> Reply {
         let id = format!("slow {}", saga.id::<Uuid>(name));
@@ -203,18 +273,17 @@ fn a_named_step_with_another_command_pauses() {
 }
 
 #[test]
-fn a_step_that_is_replaced_by_one_with_another_result_type_is_reported() {
+fn a_renamed_step_pauses_also_if_it_has_moved_or_has_another_result_type() {
     let former = function!(|it, partner, _| call(it, partner, &["a", "b"]).await);
-    let removed = function!(|it, partner, _| call(it, partner, &["b"]).await);
-    let replaced = function!(|it, partner, _| {
+    let moved = function!(|it, partner, _| call(it, partner, &["b", "c"]).await);
+    let retyped = function!(|it, partner, _| {
         it.run("c", || async { partner.call("a").await.map(|text| text.len()) }).await?;
         call(it, partner, &["b"]).await
     });
-    for (new, is_reported) in [(removed, false), (replaced, true)] {
+    for new in [moved, retyped] {
         released(former, new, async |app| {
-            assert_eq!(app.answer().await, ok("paid"));
-            let findings = app.node().health().findings;
-            assert_eq!(findings.iter().any(|it| it.code == "step-in-doubt"), is_reported);
+            app.assert_blocked(SagaState::Paused, "has not asked for the recorded step `a`").await;
+            assert_eq!(app.partner.calls(), ["a", "b"]);
         });
     }
 }
@@ -229,14 +298,21 @@ async fn book(saga: &Saga, lines: &[(u32, &str)]) -> Reply {
 #[test]
 fn a_command_that_moves_to_another_name_pauses_until_it_has_its_former_name() {
     let former = function!(|it, _, _| book(it, &[(0, "hotel"), (1, "car")]).await);
-    let fixed = function!(|it, _, _| book(it, &[(2, "flight"), (0, "hotel"), (1, "car")]).await);
-    for new in [
-        function!(|it, _, _| book(it, &[(0, "flight"), (1, "hotel"), (2, "car")]).await),
-        function!(|it, _, _| book(it, &[(0, "car"), (1, "flight")]).await),
-        function!(|it, _, _| book(it, &[(2, "hotel"), (0, "flight"), (1, "car")]).await),
+    let fixed = function!(|it, _, _| {
+        it.send(tell("flight")).named(&("line", 2_u32)).added().await?;
+        book(it, &[(0, "hotel"), (1, "car")]).await
+    });
+    let shifted = "which now has another input";
+    for (new, why) in [
+        (function!(|it, _, _| book(it, &[(0, "flight"), (1, "hotel"), (2, "car")]).await), shifted),
+        (function!(|it, _, _| book(it, &[(0, "car"), (1, "flight")]).await), shifted),
+        (
+            function!(|it, _, _| book(it, &[(2, "hotel"), (0, "flight"), (1, "car")]).await),
+            "has not asked for the recorded step `line/0`",
+        ),
     ] {
         released(former, new, async |app| {
-            app.assert_blocked(SagaState::Paused, "which now has another input").await;
+            app.assert_blocked(SagaState::Paused, why).await;
             app.release(fixed).await;
             assert_eq!(app.answer().await, ok("paid"));
             assert_eq!(app.partner.calls(), ["hotel", "car", "flight"]);

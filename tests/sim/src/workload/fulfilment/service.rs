@@ -20,6 +20,9 @@ use crate::workload::world::World;
 /// The number of events that an order waits for.
 const SIGNALS: u8 = 3;
 
+/// Shorter than the time over which the signals of some orders are spread.
+const SIGNAL_TIME: Duration = Duration::from_millis(70);
+
 const PARCELS: u8 = 4;
 
 /// Shorter than the slow requests of the bank.
@@ -46,24 +49,29 @@ impl Fulfilment {
     }
 
     /// Runs the steps that the second release reorders, removes and adds. Each must get its own result.
+    ///
+    /// The first release has the marks too, since a run may roll back to it.
     async fn do_paperwork(&self, id: u64, saga: &Saga) -> Answer<(), Rejected> {
         let Some(release) = self.release else { return Ok(()) };
+        saga.removed(if release == Release::First { "survey" } else { "fax" });
         let mut names = ["label", "stamp"];
         if release == Release::Second {
             names.reverse();
         }
         for name in names {
             let print = || async { self.bank.clock(0..30).await.map(|_| name.to_owned()) };
-            if let Err(violation) = check_own_results(id, name, &saga.run(name, print).await?) {
+            let step = saga.run(name, print);
+            let step = if name == names[0] { step.added() } else { step };
+            if let Err(violation) = check_own_results(id, name, &step.await?) {
                 self.bank.oracle.report_violation(violation);
             }
         }
         match release {
             Release::First => {
-                _ = saga.run("fax", || async { Answer::<_, Rejected>::Ok([id]) }).await?
+                _ = saga.run("fax", || async { Answer::<_, Rejected>::Ok([id]) }).added().await?
             }
             Release::Second => {
-                _ = saga.run("survey", || async { Answer::<_, Rejected>::Ok(true) }).await?
+                _ = saga.run("survey", || async { Answer::<_, Rejected>::Ok(true) }).added().await?
             }
         }
         Ok(())
@@ -88,14 +96,24 @@ impl Fulfilment {
         Ok(cents)
     }
 
-    /// Waits without a time limit, so that a lost wake-up leaves the saga open.
+    /// The last wait has no time limit, so that a lost wake-up leaves the saga open.
     async fn await_signals(&self, id: u64, saga: &Saga) -> Answer<(), Rejected> {
         saga.send(Record { id, fact: Fact::Announced }).await?;
         // The first wait then begins at about the time of the first signal.
         saga.run("clock", || self.bank.clock(0..15)).await?;
+        let ledger = signal_ledger(id);
         let mut signals = Vec::new();
-        for _ in 0..SIGNALS {
-            signals.push(saga.next::<Recorded>(&signal_ledger(id)).await?.fact);
+        // A `next_all` that times out must leave its signals to the next wait.
+        let tries = if id.is_multiple_of(6) { 2 } else { 0 };
+        for _ in 0..tries {
+            let waits: Vec<_> = (0..SIGNALS).map(|_| saga.next::<Recorded>(&ledger)).collect();
+            if let Ok(events) = saga.next_all(waits).within(SIGNAL_TIME).await {
+                signals.extend(events.iter().map(|event| event.fact));
+                break;
+            }
+        }
+        while signals.len() < usize::from(SIGNALS) {
+            signals.push(saga.next::<Recorded>(&ledger).await?.fact);
         }
         if let Err(violation) = check_signals(id, &signals) {
             self.bank.oracle.report_violation(violation);
