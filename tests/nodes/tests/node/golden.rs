@@ -106,6 +106,7 @@ fn golden() -> Vec<PathBuf> {
         "own-database",
         "own-database-options",
         "passes",
+        "paused-sagas",
         "pauses",
         "postponed-saga",
         "receipts",
