@@ -188,10 +188,14 @@ impl<F: Format> Saga<F> {
     /// # }
     /// ```
     pub fn removed(&self, name: &(impl StreamKey + ?Sized)) {
-        let name = crate::stream::checked_name(name);
+        // A pause shows the stored name, such as `label/2`. That text counts too, although storing would escape it.
+        let mut parts = Vec::new();
+        name.parts(&mut |part| parts.push(part.to_owned()));
+        let stored = crate::stream::checked_name(name);
+
         let mut state = self.link.lock();
-        match name {
-            Ok(name) => _ = state.removed.insert(name),
+        match stored {
+            Ok(stored) => state.removed.extend([stored, parts.join("/")]),
             Err(why) => state.violate(format!("invalid `saga.removed`, since {why}")),
         }
     }

@@ -228,7 +228,12 @@ fn the_rehearsal_lists_the_sagas_that_would_pause_for_a_step_or_an_id() {
             saga.send(note("first")).added().await?;
             pay(saga, it, "b", "x").await
         });
+        let reordered = function!(|saga, it, _| {
+            saga.sleep(10 * MINUTE).added().await;
+            saga.run("a", || it.call("a")).await
+        });
         for (function, fails, expected) in [
+            (reordered, false, Some("has not reached the recorded step `a`")),
             (with_another_id, false, None),
             (with_removed_step, false, None),
             (without_step, true, Some("write `saga.removed(\"a\")`")),

@@ -17,6 +17,8 @@ use crate::sagas::records::event::MissedEvents;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::waits::dropped_children::answer_holds_event;
 
+const ACCEPT: &str = "; to deliver it, run `sagas accept`";
+
 impl EventWait<'_> {
     /// The blocker for a wait that may miss `events`. `None` if the wait goes on without them.
     ///
@@ -46,8 +48,6 @@ impl EventWait<'_> {
         Some(Box::new(Blocker::by_event(reason).missing(self.step, events)))
     }
 }
-
-const ACCEPT: &str = "; to deliver it, run `sagas accept`";
 
 impl Machine {
     /// Checks the children that the function wants to begin again, although it may have dropped their first reply.
@@ -86,8 +86,7 @@ impl Machine {
                 plan.label(),
                 plan.target
             );
-            // A new owner must not retry this saga. It retries the child too, which would then not count as paused.
-            self.block(Blocker { is_by_code: false, ..Blocker::by_event(reason) });
+            self.block(Blocker::by_event(reason).until_repaired());
         }
     }
 }

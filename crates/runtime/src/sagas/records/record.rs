@@ -164,6 +164,12 @@ impl Blocker {
         Self { is_by_event: true, ..Self::by_code(reason) }
     }
 
+    /// Keeps a new owner from retrying the saga. That is for a cause which only a child shows: the child may be retried
+    /// too, or be forgotten by then, and the saga would go on without its event.
+    pub(crate) fn until_repaired(self) -> Self {
+        Self { is_by_code: false, ..self }
+    }
+
     /// Lets an operator accept or skip the `missed` events, which have the type and the stream of the step `wait`.
     pub(crate) fn missing(self, wait: u32, missed: MissedEvents) -> Self {
         Self { missed: Some(Box::new(missed)), ..self.at(wait) }

@@ -37,8 +37,8 @@ const RACE_STEPS_MAX: u32 = 8;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PlanBatch {
     /// The step that was completed last before they were planned.
-    pub(super) after: Option<u32>,
-    pub(super) planned_at: Timestamp,
+    after: Option<u32>,
+    planned_at: Timestamp,
 }
 
 impl PlanBatch {

@@ -71,6 +71,25 @@ fn waits_for_one_type_get_successive_events_also_in_many_streams() {
 }
 
 #[test]
+fn an_event_that_two_groups_await_goes_to_the_first_complete_one() {
+    let function = function!(|saga, _, _| {
+        let with = |book: &str| saga.next_all((saga.next::<Noted>("x"), saga.next::<Noted>(book)));
+        // Both groups find their events in one read.
+        saga.sleep(MINUTE).await;
+        let (with_y, with_z) = join(with("y"), with("z")).await;
+        Ok(with_y?.0.text + &with_z?.0.text)
+    });
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        for (book, text) in [("x", "a"), ("z", ""), ("y", ""), ("x", "b")] {
+            app.publish(book, text).await;
+        }
+        assert_eq!(app.answer().await, ok("ba"));
+    });
+}
+
+#[test]
 fn a_timeout_between_two_events_takes_neither_although_both_are_read_at_once() {
     let function = function!(|saga, _, _| {
         let both = (saga.next::<Noted>("x"), saga.next::<Noted>("y"));

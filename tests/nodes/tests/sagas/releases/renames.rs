@@ -133,18 +133,35 @@ fn a_step_after_a_missing_one_pauses_until_that_is_declared_as_removed() {
         it.removed("b");
         without_b(it, partner).await
     });
-    for is_marked in [true, false] {
+    let as_advised = function!(|it, partner, _| {
+        it.removed("b/1");
+        without_b(it, partner).await
+    });
+    for mended in [Some(marked), Some(as_advised), None] {
         released(former, unmarked, async |app| {
             app.assert_blocked(SagaState::Paused, "`saga.removed(\"b/1\")`").await;
-            if is_marked {
-                app.release(marked).await;
-            } else {
-                app.saga().skip().await.expect("paused");
+            match mended {
+                Some(mended) => app.release(mended).await,
+                None => app.saga().skip().await.expect("paused"),
             }
             assert_eq!(app.answer().await, ok("d"));
             assert_eq!(app.partner.calls(), ["a", "b", "c", "d"]);
         });
     }
+}
+
+#[test]
+fn a_renamed_step_is_not_taken_for_a_new_one_beside_it() {
+    let former = function!(|it, partner, _| call(it, partner, &["a"]).await);
+    let new = function!(|it, partner, _| {
+        join(it.send(note("beside")), call(it, partner, &["b"])).await.1
+    });
+    released(former, new, async |app| {
+        app.assert_blocked(SagaState::Paused, "new step `b` and has not asked").await;
+        app.saga().accept().await.expect("paused");
+        assert_eq!(app.answer().await, ok("paid"));
+        assert_eq!([app.partner.calls(), app.notes().await], [["a"], ["beside"]]);
+    });
 }
 
 #[test]

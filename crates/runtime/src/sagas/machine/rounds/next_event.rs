@@ -19,6 +19,10 @@ use crate::sagas::records::event::{EventCursor, MissedEvents};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::waits::receipts::{key_of_event, last_key};
 
+/// Why a wait may miss an event, and how a program prevents that.
+const OF_FORGOTTEN_ROUND: &str = "another saga of its chain may have received it long ago; give each round its own \
+                                  stream, or raise `limits.ended_sagas` above the time between two rounds";
+
 impl EventWait<'_> {
     /// The next event for this wait. It searches at least up to the offset `end`.
     pub(in crate::sagas::machine) async fn next_event(
@@ -167,7 +171,7 @@ impl EventWait<'_> {
             // received.
             TakenByOther::Unknown => {
                 self.cursor.offset = round_start;
-                self.may_miss(missed, "another saga of its chain may have received it long ago")
+                self.may_miss(missed, OF_FORGOTTEN_ROUND)
             }
         }
     }

@@ -18,14 +18,9 @@ impl Signals {
     /// A complete group moves to the place and the time of its last event. So no timer and no other signal comes
     /// between its events.
     pub(super) fn hold_back_groups(&mut self, signals: &mut Vec<Signal>, function: &Function) {
-        let group_of = |step: u32| matcher_of(Some(function), step)?.group;
-        if signals.iter().all(|signal| group_of(signal.step).is_none()) {
-            return;
-        }
-
         let mut groups = BTreeMap::<RequestId, Vec<Signal>>::new();
         for signal in std::mem::take(signals) {
-            match group_of(signal.step) {
+            match group_of(Some(function), signal.step) {
                 // A fault ends its group at once.
                 Some(group) if time_of_event(&signal).is_some() => {
                     groups.entry(group).or_default().push(signal);
@@ -35,8 +30,8 @@ impl Signals {
         }
 
         for (group, events) in groups {
-            let waits = function.open.keys().filter(|step| group_of(**step) == Some(group));
-            if waits.count() > events.len() {
+            let is_in_group = |step: &&u32| group_of(Some(function), **step) == Some(group);
+            if function.open.keys().filter(is_in_group).count() > events.len() {
                 continue;
             }
             let places = events.iter().map(|event| (event.offset, event.index));
@@ -48,6 +43,28 @@ impl Signals {
             }
         }
     }
+}
+
+/// The group of the open wait `step`, if it has one.
+pub(super) fn group_of(function: Option<&Function>, step: u32) -> Option<RequestId> {
+    matcher_of(function, step)?.group
+}
+
+/// The number of the sorted `signals` that precede the first *rival*: a group or a single wait that has found an event
+/// which an earlier one takes. A rival must search again afterwards.
+pub(super) fn count_before_rival(signals: &[Signal], function: Option<&Function>) -> usize {
+    let mut takers = BTreeMap::new();
+    for (count, signal) in signals.iter().enumerate() {
+        let Ok(StepResult::Event(event)) = &signal.result else { continue };
+        let group = group_of(function, signal.step);
+        let place = (event.meta.position.offset, event.meta.index);
+        if *takers.entry(place).or_insert(group) != group {
+            let is_in_group =
+                |other: &Signal| group.is_some() && group_of(function, other.step) == group;
+            return signals.iter().position(is_in_group).unwrap_or(count);
+        }
+    }
+    signals.len()
 }
 
 /// `None` if the signal is no event.

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use catga_core::{Fault, Offset, payload_hash};
 use catga_journal::{Filter, Journal};
 
+use super::groups::{count_before_rival, group_of};
 use super::renewal::renew_waits;
 use super::searching::AwaitedEvent;
 use super::{Signals, WaitKey, matcher_of};
@@ -181,8 +182,8 @@ impl Signals {
                 } else if let Some(matcher) = matcher_of(function.as_deref(), step).cloned()
                     && self.probe(step, function.as_deref_mut())
                 {
-                    // The other steps that wait for this event get later events, so they are skipped. But a `next_all`
-                    // may wait for it several times, and needs all those events at once.
+                    // The other steps that wait for this event get later events, so they are skipped. That does not
+                    // hold after a wait of a `next_all`, which may leave the event to them.
                     if matcher.group.is_none() {
                         from = WaitKey { target, name: name + 1, step: 0 };
                     }
@@ -194,9 +195,10 @@ impl Signals {
         }
 
         // After an event type was renamed, steps may wait for it under different names. Sort so that such steps are
-        // adjacent, which `prepare_searches` relies on.
+        // adjacent, and among them those of one `next_all`. `prepare_searches` relies on that.
         awaited.sort_by_key(|wait| {
-            (wait.matcher.names, &history.step(wait.step).plan.target, wait.step)
+            let stream = &history.step(wait.step).plan.target;
+            (wait.matcher.names, stream, wait.matcher.group, wait.step)
         });
         (children, awaited)
     }
@@ -213,7 +215,8 @@ impl Signals {
     /// Sorts `signals` in the order of the journal, and removes those after `end`. Returns true if it has removed any.
     ///
     /// `end` is the offset at which this read began. A later signal waits for the next read, to keep the order: a
-    /// stream that this read has already searched may have got an event since then that precedes the signal.
+    /// stream that this read has already searched may have got an event since then that precedes the signal. So does a
+    /// [rival](count_before_rival) of a `next_all`.
     fn sort_and_cut(
         &mut self,
         signals: &mut Vec<Signal>,
@@ -227,12 +230,19 @@ impl Signals {
         let targets = unfinished.map(|step| WaitKey::of(*step, &history.step(*step).plan).target);
         self.stale_targets.extend(targets);
 
-        if let Some(function) = function {
+        let has_groups = signals.iter().any(|signal| group_of(function, signal.step).is_some());
+        if has_groups && let Some(function) = function {
             self.hold_back_groups(signals, function);
         }
         // The sort is stable, so the events of a `next_all` keep the order of their searches.
         signals.sort_by_key(|signal| (signal.offset, signal.index));
-        let later = signals.split_off(signals.partition_point(|signal| signal.offset <= end));
-        !later.is_empty()
+
+        let mut count = signals.partition_point(|signal| signal.offset <= end);
+        if has_groups {
+            count = count_before_rival(&signals[..count], function);
+        }
+        let has_more = count < signals.len();
+        signals.truncate(count);
+        has_more
     }
 }

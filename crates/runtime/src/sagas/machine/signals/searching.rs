@@ -60,19 +60,17 @@ impl Signals {
 
         let mut searches = Vec::new();
         let mut previous_event = None;
-        let mut previous_group = None;
         for AwaitedEvent { step, matcher, may_miss_events } in awaited {
             let plan = &saga.history.step(step).plan;
 
-            // Skip this step if the previous one waits for the same type of event, under another name or in another
-            // `next_all`. Otherwise both would get the same event.
-            let event = (matcher.names, &plan.target);
+            // Skip this step if the previous one waits for the same type of event under another name. Otherwise both
+            // would get the same event. Within a `next_all`, it searches for the event after that one instead.
+            let event = (matcher.names, &plan.target, matcher.group);
             let follows_previous = previous_event.replace(event) == Some(event);
-            if follows_previous && (matcher.group.is_none() || matcher.group != previous_group) {
+            if follows_previous && matcher.group.is_none() {
                 self.has_aliases = true;
                 continue;
             }
-            previous_group = matcher.group;
 
             // A child inherits cursors from its relatives (its ancestors and their children), and so skips the events
             // that they had received before it began. Such an event is lost if it went to a child that was dropped.
@@ -147,7 +145,8 @@ impl Signals {
                 && !may_miss_events
                 && Box::pin(is_lost_with_child(scheduler, saga, wait.plan(), names, cursor)).await?
             {
-                self.blocker = wait.may_miss(MissedEvents::only(cursor), LOST_WITH_CHILD);
+                let blocker = wait.may_miss(MissedEvents::only(cursor), LOST_WITH_CHILD);
+                self.blocker = blocker.map(|blocker| Box::new(blocker.until_repaired()));
                 if self.blocker.is_some() {
                     break;
                 }

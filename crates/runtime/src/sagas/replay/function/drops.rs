@@ -161,7 +161,7 @@ impl Function {
              without the event",
             history.step(child).plan.label()
         );
-        Err(Blocker::by_event(reason).at(child))
+        Err(Blocker::by_event(reason).at(child).until_repaired())
     }
 
     /// The rehearsal's warning if the function has dropped an event under a release that let it go on.

@@ -23,30 +23,30 @@ impl Function {
         }
 
         let missing = self.missing_steps(history);
-        for request in self.new.values() {
-            if request.is_added || history.added_steps.contains(&Plan::identity_of(request)) {
-                continue;
-            }
-            let candidates =
-                missing.iter().copied().filter(|number| self.may_be(request, *number, history));
-            let likeliest =
-                candidates.min_by_key(|number| differences(request, &history.step(*number).plan));
-            let Some(number) = likeliest else { continue };
+        let is_marked = |request: &StepRequest| {
+            request.is_added || history.added_steps.contains(&Plan::identity_of(request))
+        };
+        let requests = self.new.values().filter(|request| !is_marked(request));
+        let pairs =
+            requests.flat_map(|request| missing.iter().map(move |number| (request, *number)));
+        // Name the pair that is most alike, since `sagas accept` makes the two one step.
+        let likeliest = pairs
+            .filter(|(request, number)| self.may_be(request, *number, history))
+            .min_by_key(|(request, number)| differences(request, &history.step(*number).plan));
+        let Some((request, number)) = likeliest else { return Ok(()) };
 
-            let step = history.step(number);
-            let plan = &step.plan;
-            if has_other_event(request, plan) {
-                return Err(renamed_event(number, plan, request));
-            }
-            let blocker = renamed_step(number, plan, request);
-            // A child or another application may still run the step, so `sagas accept` must not make it a call.
-            let runs_elsewhere = plan.kind() == StepKind::Child || step.is_remote();
-            if runs_elsewhere && step.completion.is_none() && !has_same_kind(request, plan) {
-                return Err(Blocker { digest: None, ..blocker });
-            }
-            return Err(blocker);
+        let step = history.step(number);
+        let plan = &step.plan;
+        if has_other_event(request, plan) {
+            return Err(renamed_event(number, plan, request));
         }
-        Ok(())
+        let blocker = renamed_step(number, plan, request);
+        // A child or another application may still run the step, so `sagas accept` must not make it a call.
+        let runs_elsewhere = plan.kind() == StepKind::Child || step.is_remote();
+        if runs_elsewhere && step.completion.is_none() && !has_same_kind(request, plan) {
+            return Err(Blocker { digest: None, ..blocker });
+        }
+        Err(blocker)
     }
 
     /// Tells the rehearsal whether a missing step will pause the saga before a later call or command.
@@ -60,7 +60,10 @@ impl Function {
                 continue;
             }
             let label = plan.label();
-            if self.stand_ins.progress.has_passed(number, history) {
+            // If a later step was moved before this one, the function may still ask for this one.
+            let mut claims = self.claims.iter().flatten();
+            let is_overtaken = claims.any(|claim| claim.request.is_added && claim.step > number);
+            if !is_overtaken && self.stand_ins.progress.has_passed(number, history) {
                 return Err(format!(
                     "the function has passed the recorded step `{label}` without asking for it, so the saga would \
                      pause before a new call or command; write `saga.removed(\"{label}\")` where the step was"
