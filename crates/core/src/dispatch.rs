@@ -20,10 +20,9 @@ use self::lazy::Lazy;
 use self::map_panic::MapPanic;
 pub use self::panics::{CatchPanic, panic_message};
 pub use self::registry::{Registry, TypeMap};
-use self::side_effects::TrackSideEffects;
-pub(crate) use self::side_effects::is_command;
 #[doc(hidden)]
 pub use self::side_effects::{SideEffects, count_call, count_side_effects};
+use self::side_effects::{TrackSideEffects, is_command};
 pub use self::slot::{IN_PLACE_BYTES, Slot};
 use crate::{
     Answer, Call, Context, CurrentCall, Delivery, Envelope, Failure, Fault, FaultCode, FieldFaults,

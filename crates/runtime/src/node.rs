@@ -70,6 +70,7 @@ use catga_host::{Host, Task};
 use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
+use self::call::in_tx::{self, TxMark};
 pub use self::handle::NodeHandle;
 use self::health::checks::Checks;
 use self::inventory::Inventory;
@@ -133,7 +134,7 @@ use crate::{Asking, Client, ClusterView, Limits, Sending};
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Node(pub(crate) Arc<NodeInner>);
+pub struct Node(pub(crate) Arc<NodeInner>, TxMark);
 
 /// What all clones of a [`Node`] share.
 pub(crate) struct NodeInner {
@@ -206,12 +207,23 @@ pub(crate) struct Monitoring {
 }
 
 impl Node {
+    pub(crate) fn of(inner: Arc<NodeInner>) -> Self {
+        Self(inner, TxMark::NONE)
+    }
+
+    /// True if the caller is a handler with a `Tx`, or has got this clone from one.
+    #[inline]
+    fn is_in_tx(&self) -> bool {
+        self.1.is_in_tx()
+    }
+
     /// Sends a command to its handler; await the result for the answer.
     ///
-    /// A command sent by a handler is not part of that handler's transaction.
+    /// A command sent by a handler is not part of that handler's transaction. A handler with a `Tx` may run again, so
+    /// its command is refused unless it has a [key](crate::CallOptions::key). Prefer `tx.send` there.
     #[inline]
     pub fn send<M: Command>(&self, command: M) -> Sending<'_, M> {
-        Sending::new(&self.0, command)
+        Sending::new(&self.0, command, self.is_in_tx())
     }
 
     /// Sends a query to its handler; await the result for the answer.
@@ -220,7 +232,7 @@ impl Node {
         Asking::new(&self.0, query)
     }
 
-    /// Publishes an event from outside a handler.
+    /// Publishes an event from outside a transaction. A handler with a `Tx` is refused, and uses `tx.append`.
     ///
     /// An ephemeral event is delivered to the subscribers of this node before this returns. Any other event is appended
     /// to its stream, whatever version the stream has.
@@ -236,11 +248,13 @@ impl Node {
     /// After dropping the future, some subscribers may have got the event, or it may be recorded.
     pub async fn publish<E: Event>(&self, event: E) -> Result<(), Fault> {
         self.0.context.lifecycle.check_call()?;
+        if self.is_in_tx() {
+            return Err(in_tx::publication(E::NAME, E::EPHEMERAL));
+        }
 
         // If the caller is a handler, count the event as a side effect of that handler. Count it before it is
         // published, since it may take effect even if this future is dropped.
         catga_core::count_side_effects(1);
-        catga_core::HandlerScope::note_publication();
 
         if E::EPHEMERAL {
             return self.0.registry.publish(&event).await.map_err(|errors| {

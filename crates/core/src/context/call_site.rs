@@ -1,4 +1,4 @@
-//! Tracks which kind of code this thread is polling, for the guard around calls to external systems.
+//! Tracks which kind of code this thread is polling, for the guards around calls that a rerun would repeat.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -20,6 +20,7 @@ pub enum CallSite {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct State {
     site: CallSite,
+    has_tx: bool,
     has_called: bool,
     /// Zero if the attempt is not postponed.
     postponed_ms: u32,
@@ -27,7 +28,8 @@ pub(super) struct State {
 
 impl State {
     pub(super) const fn at(site: CallSite) -> Self {
-        Self { site, has_called: false, postponed_ms: 0 }
+        let has_tx = matches!(site, CallSite::Transaction);
+        Self { site, has_tx, has_called: false, postponed_ms: 0 }
     }
 
     #[inline]
@@ -46,6 +48,19 @@ impl CallSite {
     /// The site of the future that this thread is polling.
     pub fn current() -> Self {
         State::current().site
+    }
+
+    /// True within a handler or a subscriber that has a `Tx`. That includes its layers, and all that it awaits.
+    #[inline]
+    pub fn has_tx() -> bool {
+        State::current().has_tx
+    }
+
+    /// Runs `work`, which no rerun of the current handler repeats, without [`has_tx`](Self::has_tx).
+    pub fn outside_tx<T>(work: impl FnOnce() -> T) -> T {
+        let mut inner = State { has_tx: false, ..State::current() };
+        let _entered = SiteGuard { outer: inner.enter(), inner: &mut inner };
+        work()
     }
 
     /// Polls `future` at this site. Its output comes with the time for which it was [postponed](Self::postpone).
@@ -87,6 +102,14 @@ pin_project_lite::pin_project! {
         state: State,
         #[pin]
         future: F,
+    }
+}
+
+impl<F> CallSiteScope<F> {
+    /// Sets [`CallSite::has_tx`], for a site other than [`CallSite::Transaction`].
+    pub fn with_tx(mut self, has_tx: bool) -> Self {
+        self.state.has_tx = has_tx;
+        self
     }
 }
 

@@ -50,8 +50,8 @@ contract! { Seats: Book }
 
 async fn book(node: &Node, Book { first, then }: Book) -> Answer<(), NoSeat> {
     match &*first {
-        "command" => assert!(node.send(Draw {}).await.is_ok()),
-        "saga" => assert!(node.send(Swap {}).await.is_err()),
+        "command" => assert!(node.send(Draw {}).key(then.as_str()).await.is_ok()),
+        "saga" => assert!(node.send(Swap {}).key(then.as_str()).await.is_err()),
         "event" => assert!(node.publish(Shown).await.is_err()),
         _ => {}
     }
@@ -105,6 +105,10 @@ async fn failure(app: &TestApp, path: &str) -> String {
 }
 
 async fn check_all_failures(app: TestApp) {
+    check_failures_after(app, &["command", "event", "saga"]).await;
+}
+
+async fn check_failures_after(app: TestApp, side_effects: &[&str]) {
     for (then, without, with) in
         [("closed", 503, 504), ("busy", 503, 504), ("taken", 409, 409), ("denied", 403, 403)]
     {
@@ -112,7 +116,7 @@ async fn check_all_failures(app: TestApp) {
             failure(&app, &format!("/book/nothing/{then}")).await,
             format!("{without} not-executed")
         );
-        for first in ["command", "event", "saga"] {
+        for first in side_effects {
             let path = format!("/book/{first}/{then}");
             assert_eq!(failure(&app, &path).await, format!("{with} unknown"), "{path}");
         }
@@ -128,7 +132,8 @@ async fn a_handler_without_a_tx_tells_of_its_side_effects() {
 
 #[tokio::test]
 async fn a_handler_with_a_tx_tells_of_its_side_effects() {
-    check_all_failures(start(office(), Routes::new("").route(PATH, post::<Hold>())).await).await;
+    let app = start(office(), Routes::new("").route(PATH, post::<Hold>())).await;
+    check_failures_after(app, &["command", "saga"]).await;
 }
 
 #[tokio::test]

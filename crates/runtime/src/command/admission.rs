@@ -53,7 +53,7 @@ use tokio::sync::Semaphore;
 
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};
 use self::backlog::{Backlog, BacklogEntry};
-use self::call_context::{idempotency_key, report_empty_key};
+use self::call_context::idempotency_key;
 use self::in_flight::{CommandIdentity, InFlightCommands};
 pub use self::key_retention::check_key_retention;
 pub(crate) use self::key_retention::key_retention_ms;
@@ -170,9 +170,6 @@ impl Admission {
                 .map_err(|why| Fault::invalid(format!("`{name}`: {why}")))?;
         }
 
-        if key.as_ref().is_some_and(|scoped| scoped.key.trim_start().is_empty()) {
-            report_empty_key(&self.node, name);
-        }
         if let Err(no_session) = self.ids.check_session() {
             // The node has no usable session in the journal, so it cannot record anything. Refuse a new command, but
             // admit the retry of a recorded one, which only needs to read its answer.

@@ -12,6 +12,7 @@ use catga_core::{
 };
 
 use super::Commands;
+use super::admission::call_context::{blank_key, has_blank_key};
 use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
 use super::commit::Writes;
 use super::faults::{in_doubt, too_late};
@@ -83,8 +84,8 @@ impl DirectAppend {
             }
         }
         let first = self.events.first().ok_or_else(|| Fault::invalid("`append` has no events"))?;
-        if context.key.as_deref().is_some_and(|key| key.trim().is_empty()) {
-            return Err(Fault::invalid("the key of `append` is blank; give each append its own"));
+        if has_blank_key(context) {
+            return Err(blank_key("append"));
         }
         let stream = first.stream.clone();
 

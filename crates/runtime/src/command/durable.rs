@@ -50,7 +50,7 @@ use catga_core::{Context, Offset, Report};
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
 
-use self::encoding::{Payload, check_retry};
+use self::encoding::{Payload, check_read_back};
 use self::routing::{Route, Routed, Router};
 use self::run::{Execution, Run};
 use self::typed_call::{TypedCall, UntypedAnswer};
@@ -128,6 +128,10 @@ impl CommandPath {
         if has_secret_reply {
             return Err(secret_reply(self.name).into());
         }
+        // With peers, `encode` has read the command back.
+        if context.key.is_some() && node.peers.is_none() {
+            check_read_back(self.name, &*typed, &payload)?;
+        }
         let call = self.commands.admission.admit_call(self.name, &payload, hashes, context).await?;
         let mut run = Run { path: self, typed, payload: &payload, context, call };
         run.call.stopwatch = stopwatch;
@@ -147,7 +151,6 @@ impl CommandPath {
                     return answer;
                 }
                 Ok(Execution::Recorded(offset, outcome)) => {
-                    check_retry(node, self.name, &*run.typed, &payload);
                     return Box::pin(self.recorded_answer(&mut run, offset, &outcome, report))
                         .await;
                 }

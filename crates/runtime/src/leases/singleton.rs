@@ -134,7 +134,7 @@ impl Singleton {
                 return Some(EndedRun { error: fault.to_string(), lasted: Duration::ZERO });
             }
         };
-        let node = Node(node.upgrade()?);
+        let node = Node::of(node.upgrade()?);
         let RevokeOnDrop(held) = &lease;
         tracing::info!(
             singleton = self.name,

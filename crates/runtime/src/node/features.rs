@@ -74,7 +74,7 @@ impl Node {
         &self,
         events: impl IntoIterator<Item = E>,
     ) -> Appending<'_, E::Stream> {
-        Appending::new(&self.0).and(events)
+        Appending::new(&self.0, self.is_in_tx()).and(events)
     }
 
     /// Imports [portable events](crate::Builder::portable_events) from JSON lines, with their original times.

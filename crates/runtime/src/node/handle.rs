@@ -5,6 +5,7 @@ use catga_core::Fault;
 use crate::Node;
 use crate::base::late::Late;
 use crate::node::NodeInner;
+use crate::node::call::in_tx::TxMark;
 
 /// A handle to the node that runs a service, for features that a [`Client`](crate::Client) lacks: the members of the
 /// cluster, or a query at another read level.
@@ -49,16 +50,20 @@ use crate::node::NodeInner;
 /// let builder = Catga::builder().service(|_| Bank).service(|wiring| Customers { node: wiring.node_handle() });
 /// ```
 #[derive(Clone)]
-pub struct NodeHandle(pub(crate) Late<NodeInner>);
+pub struct NodeHandle(Late<NodeInner>, TxMark);
 
 impl NodeHandle {
+    pub(crate) fn of(node: Late<NodeInner>) -> Self {
+        Self(node, TxMark::NONE)
+    }
+
     /// Returns the node. A service must not store the result: the node owns its services, so it would own itself and
     /// never be dropped.
     ///
     /// # Errors
     /// A fault before the node has started, and after it has stopped.
     pub fn get(&self) -> Result<Node, Fault> {
-        self.0.get().map(Node)
+        Ok(Node(self.0.get()?, self.1.clone()))
     }
 }
 

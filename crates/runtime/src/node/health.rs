@@ -196,7 +196,7 @@ impl Part for Monitoring {
 /// The background task that checks the health of `node` periodically, until the node is dropped. Each round also frees
 /// the view copies that were made for peers or backups and are no longer used.
 pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
-    let Some(mut unstarted) = node.upgrade().map(|node| UnstartedWork::of(&Node(node))) else {
+    let Some(mut unstarted) = node.upgrade().map(|node| UnstartedWork::of(&Node::of(node))) else {
         return;
     };
     let mut last_applied = 0;
@@ -216,7 +216,7 @@ pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
         node.view_copies.drop_unused();
         // The result is not needed: the call gives each new finding its start time. This statement also drops the
         // strong reference, so that the wait below does not keep the node alive.
-        Node(node).health();
+        Node::of(node).health();
         unstarted.check(&context).await;
     }
 }

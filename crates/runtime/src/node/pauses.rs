@@ -17,6 +17,7 @@ use catga_host::BoxFuture;
 use futures_util::future::join_all;
 
 use super::NodeInner;
+use super::call::in_tx;
 use crate::command::commit::Writes;
 use crate::command::pause_gate::{KEY, KnownPauses, PauseRecord, StoredPause};
 use crate::command::stored::encode;
@@ -137,6 +138,9 @@ impl<'a> Pauses<'a> {
     pub async fn run_now(self, kind: Pausable, name: &str) -> Result<(), Fault> {
         if kind == Pausable::Sends {
             return self.0.sends().run_now(name, None).await;
+        }
+        if kind == Pausable::Schedule && self.0.is_in_tx() {
+            return Err(in_tx::extra_occurrence(name));
         }
 
         // The question itself wakes a subscriber, on whichever member runs it.

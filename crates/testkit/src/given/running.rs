@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use catga_core::secret_fields::with_passwords;
 use catga_core::{
-    Answer, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle, Message,
-    Plain, Request, Scope, Staged, Tx, Wire, check,
+    Answer, CallSite, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle,
+    Message, Plain, Request, Scope, Staged, Tx, Wire, check,
 };
 
 use super::Given;
@@ -53,7 +53,9 @@ impl Given {
         let message = with_passwords(|| round_trip::<M, M>(&message, "it"));
         let mut tx = self.tx();
         let handling = async { service.handle(message, S::Scope::enter(&mut tx)).await };
-        let answer = match self.current_call().scope(handling).await {
+        let site = if S::Scope::RECORDS { CallSite::Transaction } else { CallSite::Other };
+        let (answer, _postponed) = site.scope(self.current_call().scope(handling)).await;
+        let answer = match answer {
             Ok(reply) => Ok(round_trip::<M, _>(&reply, "its reply")),
             Err(Failure::Domain(error)) => {
                 Err(Failure::Domain(round_trip::<M, _>(&error, "its error")))
@@ -120,7 +122,9 @@ impl Given {
         function: impl AsyncFnOnce(&mut Tx) -> Answer<R, E>,
     ) -> Then<R, E> {
         let mut tx = self.tx();
-        let answer = self.current_call().scope(async { function(&mut tx).await }).await;
+        let calling = self.current_call().scope(async { function(&mut tx).await });
+        // The function may belong to a subscriber, which may call other systems although it has a `Tx`.
+        let (answer, _postponed) = CallSite::Other.scope(calling).with_tx(true).await;
         self.finish("the function", answer, tx)
     }
 

@@ -50,12 +50,13 @@ fn a_key_belongs_to_its_user_its_tenant_and_its_application() {
 }
 
 #[test]
-fn a_blank_key_is_a_finding_of_the_node_that_sends_it() {
+fn a_blank_key_is_refused_by_the_node_that_sends_it() {
     for (sender, key) in [(ORDERS, ""), (ORDERS, " "), (PAYMENTS, " ")] {
         run(1, async |host| {
             let shop = Shop::without_saga(&host).await;
-            assert_eq!(shop.node(sender).send(Charge { cents: 1 }).key(key).await, Ok(1));
-            shop.assert_finds(sender, "`pay.charge` was sent with an empty key").await;
+            let refusal = fault(shop.node(sender).send(Charge { cents: 1 }).key(key).await);
+            assert!(refusal.message().contains("the key of `pay.charge` is blank"), "{refusal}");
+            assert_eq!(charges(shop.node(PAYMENTS)).await, [0; 0]);
         });
     }
 }
@@ -128,6 +129,9 @@ fn a_transaction_neither_commands_another_application_nor_uses_its_streams() {
             let fault = fault(shop.node(ORDERS).send(command).await);
             assert!(fault.message().contains(text), "{fault}");
         }
+        let keyed = shop.node(ORDERS).send(Charge { cents: 1 }).key("k");
+        let (answer, _postponed) = catga_core::CallSite::Transaction.scope(keyed).await;
+        assert!(fault(answer).message().contains("cannot call"));
         assert!(shop.node(ORDERS).publish(Charged { account: 1, cents: 1 }).await.is_err());
         assert_eq!(charges(shop.node(PAYMENTS)).await, [0; 0]);
     });

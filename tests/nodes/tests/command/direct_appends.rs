@@ -167,14 +167,14 @@ fn an_append_counts_only_under_its_lease_and_its_retry_also_later() {
 }
 
 #[test]
-fn an_empty_key_is_refused_for_an_append_and_reported_for_a_command() {
+fn an_empty_key_is_refused() {
     run(1, async |host| {
         let cluster = TestCluster::on_raft(&host, 1, 3);
         let node = &cluster.start_all(meters).await[0];
         let install = |key| node.append([Installed { meter: 1 }]).key(key);
         assert_eq!(outcome(install("").await), Err(FaultCode::InvalidMessage));
         assert_eq!(outcome(install("a").await), Ok(1));
-        assert_eq!(node.send(Remove(1)).key("").await, Ok(0));
-        assert!(node.health().findings.iter().any(|finding| finding.code == "key-empty"));
+        let refusal = catga_tests::fault(node.send(Remove(1)).key("").await);
+        assert_eq!(refusal.code(), FaultCode::InvalidMessage);
     });
 }

@@ -10,6 +10,7 @@ mod idempotency;
 mod layers;
 mod metadata;
 mod misspelt_tags;
+mod nested_calls;
 mod one_stream;
 mod queries;
 mod read_back;

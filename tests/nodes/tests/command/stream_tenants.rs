@@ -46,6 +46,11 @@ enum Way {
 #[command(name = "folder.use")]
 struct Use(Way);
 
+/// The same for the ways that a `Tx` does not have.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "folder.use-directly")]
+struct UseDirectly(Way);
+
 /// A saga that has this step, or else waits for an event. Replies whether it was denied.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "folder.review", reply = bool)]
@@ -74,11 +79,19 @@ impl Office {
             Way::Emit => _ = tx.open::<Folder>(&1).await?.emit(FILED)?,
             Way::Create => _ = tx.create(FILED)?,
             Way::Append => tx.append(FILED),
-            Way::Publish => self.0.get()?.publish(FILED).await?,
-            Way::DirectAppend => _ = self.0.get()?.append([FILED]).await?,
+            Way::Publish | Way::DirectAppend => unreachable!("a `Tx` cannot do that"),
             Way::BeginAgain => tx.load::<Folder>(&1).await?.expect("begun").begin_again(FILED),
             Way::Send => _ = tx.send(Use(Way::Append)),
             Way::Claim => NAMES.claim(tx, "archive", &1, ()).await.expect("its own"),
+        }
+        Ok(())
+    }
+
+    async fn use_directly(&self, UseDirectly(way): UseDirectly) -> Answer<()> {
+        let node = self.0.get()?;
+        match way {
+            Way::Publish => node.publish(FILED).await?,
+            _ => _ = node.append([FILED]).await?,
         }
         Ok(())
     }
@@ -126,6 +139,15 @@ async fn begun(builder: Builder) -> Node {
     node
 }
 
+async fn use_as(node: &Node, way: Way, tenant: Option<&str>) -> Answer<()> {
+    let mut context = catga::Context::default();
+    context.tenant = tenant.map(Into::into);
+    match way {
+        Way::Publish | Way::DirectAppend => node.send(UseDirectly(way)).context(context).await,
+        _ => node.send(Use(way)).context(context).await,
+    }
+}
+
 fn is_denied<T>(answer: Answer<T>) -> bool {
     answer.is_err_and(|it| it.into_fault().code() == FaultCode::Denied)
 }
@@ -138,9 +160,9 @@ async fn each_way_to_a_stream_is_only_for_its_tenant_unless_the_aggregate_is_sha
         for (builder, is_own) in [(office(), true), (office().shared_by_tenants::<Folder>(), false)]
         {
             let node = begun(builder).await;
-            assert!(!is_denied(node.send(Use(way)).tenant("north").await), "{way:?}");
-            assert_eq!(is_denied(node.send(Use(way)).tenant("south").await), is_own, "{way:?}");
-            assert_eq!(is_denied(node.send(Use(way)).await), is_own, "{way:?}");
+            assert!(!is_denied(use_as(&node, way, Some("north")).await), "{way:?}");
+            assert_eq!(is_denied(use_as(&node, way, Some("south")).await), is_own, "{way:?}");
+            assert_eq!(is_denied(use_as(&node, way, None).await), is_own, "{way:?}");
         }
     }
 }
@@ -149,7 +171,7 @@ async fn each_way_to_a_stream_is_only_for_its_tenant_unless_the_aggregate_is_sha
 async fn no_way_begins_a_stream_without_a_tenant() {
     let node = office().start().await.expect("it starts");
     for way in WRITES.into_iter().chain([Way::Create]) {
-        assert!(is_denied(node.send(Use(way)).await), "{way:?}");
+        assert!(is_denied(use_as(&node, way, None).await), "{way:?}");
     }
 }
 
@@ -201,8 +223,8 @@ fn of_tenants_that_begin_a_stream_at_once_one_gets_it() {
             let cluster = TestCluster::on_raft(&host, 1, 3);
             let builder = || if is_balanced { office().balanced() } else { office() };
             let nodes = cluster.start_all(|_| builder()).await;
-            let call = |i: usize| nodes[i % 3].send(Use(way)).tenant(["north", "south"][i % 2]);
-            let answers = join_all((0..12).map(|i| call(i).into_future())).await;
+            let call = |i: usize| use_as(&nodes[i % 3], way, Some(["north", "south"][i % 2]));
+            let answers = join_all((0..12).map(call)).await;
             let owner = usize::from(answers[0].is_err());
             for (i, answer) in answers.iter().enumerate() {
                 let is_right =

@@ -176,7 +176,7 @@ async fn conflicting_handler_stops_after_its_reruns() {
     let id: OrderId = Uuid::from_u128(7).into();
     node.send(ImportOrder { id }).await.expect("imported");
     let lost = fault(node.send(Lose(id)).await);
-    // The handler has published events outside of its transaction.
+    // The handler has recorded events outside of its transaction.
     assert_eq!((lost.code(), lost.outcome()), (FaultCode::Contention, Outcome::Unknown));
     assert_eq!(runs.load(Ordering::Relaxed), 1 + 3);
     // Breaks the reference cycle between the node and its service.
@@ -196,10 +196,10 @@ struct Loser {
 #[service]
 impl Loser {
     async fn lose(&self, cmd: Lose, tx: &mut Tx) -> Answer<()> {
-        self.runs.fetch_add(1, Ordering::Relaxed);
+        let run = self.runs.fetch_add(1, Ordering::Relaxed);
         let order = tx.load::<Order>(&cmd.0).await?;
         let node = self.node.get().expect("set by the test");
-        node.publish(OrderCancelled { id: cmd.0 }).await?;
+        node.append([OrderCancelled { id: cmd.0 }]).key(run.to_string()).await?;
         if let Some(mut order) = order {
             order.emit(OrderCancelled { id: cmd.0 });
         }
@@ -357,8 +357,10 @@ impl Mailer {
             tokio::time::sleep(Duration::from_secs(4)).await;
             return Err(Fault::internal("timed out").into());
         }
+        // Each attempt has its own key, so that a repeated delivery would mail again.
+        let key = self.node.get()?.host().random().to_string();
         if event.to == "running saga" {
-            return self.node.get()?.send(Campaign).await;
+            return self.node.get()?.send(Campaign).key(key).await;
         }
         if event.to == "send with saga" {
             tx.send(Announce);
@@ -366,8 +368,8 @@ impl Mailer {
         }
         self.mail().await;
         match event.to.as_str() {
-            "call" => self.node.get()?.send(NoteMail).await?,
-            "saga" => self.node.get()?.send(Campaign).await?,
+            "call" => self.node.get()?.send(NoteMail).key(key).await?,
+            "saga" => self.node.get()?.send(Campaign).key(key).await?,
             "send" => _ = tx.send(NoteMail),
             _ => {}
         }

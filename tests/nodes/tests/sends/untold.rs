@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga::bridges::{Inbox, MemoryBroker};
-use catga::{Builder, Context, NodeHandle};
+use catga::{Builder, Context};
 use catga_tests::ledger::message;
 use catga_tests::office::*;
 
@@ -33,11 +33,6 @@ struct Credit {}
 #[command(name = "recall", error = Denied)]
 struct Recall {}
 
-/// Sends a note with this key from within its transaction.
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "sell", error = Refused)]
-struct Sell(Option<String>);
-
 /// Its decoder panics once [`IS_WITHDRAWN`] is set.
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "restock")]
@@ -53,7 +48,7 @@ impl From<u64> for Restock {
     }
 }
 
-struct Shop(NodeHandle);
+struct Shop;
 
 #[service]
 impl Shop {
@@ -73,24 +68,13 @@ impl Shop {
         saga.send(Refund {}).await
     }
 
-    async fn sell(&self, cmd: Sell, tx: &mut Tx) -> Answer<(), Refused> {
-        let stock = tx.open::<Book>("stock").await?;
-        let node = self.0.get()?;
-        match cmd.0 {
-            Some(key) => node.send(note("charged")).key(key).await?,
-            None => node.send(note("charged")).await?,
-        };
-        stock.emit(noted("stock", "sold"))?;
-        Ok(())
-    }
-
     async fn restock(&self, _cmd: Restock) -> Answer<()> {
         Ok(())
     }
 }
 
 fn with_shop(builder: Builder) -> Builder {
-    builder.service(|n| Shop(n.node_handle()))
+    builder.service(|_| Shop)
 }
 
 const NO_SAGA: Function = function!(|_, _, _| ok(""));
@@ -105,22 +89,6 @@ fn a_context_keeps_the_key_that_was_set_before_it() {
         }
         assert_eq!(app.notes().await, ["once"]);
     });
-}
-
-#[test]
-fn a_call_without_a_key_that_a_rerun_repeats_is_a_finding() {
-    for key in [Some("k"), None] {
-        run(1, async |host| {
-            let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
-            // It records while the handler waits for its own call.
-            let sale = app.node().send(Sell(key.map(str::to_owned)));
-            let (sold, ()) = join(sale.into_future(), app.publish("stock", "delivered")).await;
-            sold.expect("sold");
-            let charges = app.notes().await.len();
-            let expected = if key.is_some() { (1, false) } else { (2, true) };
-            assert_eq!((charges, app.finds("call-repeated")), expected);
-        });
-    }
 }
 
 #[test]

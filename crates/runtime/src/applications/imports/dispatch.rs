@@ -25,7 +25,6 @@ use crate::base::context::NodeContext;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
-use crate::command::admission::call_context::report_empty_key;
 use crate::command::admission::key_retention_ms;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
@@ -179,7 +178,7 @@ impl Callee {
                     Ok(None) => {}
                     Err(fault) => return StepResult::Fault(fault),
                 }
-                set_key(&mut request, node, name, id, context);
+                set_key(&mut request, node, id, context);
                 Repeat::Command
             } else {
                 request::set_level(&mut request, level);
@@ -309,20 +308,9 @@ impl Callee {
     }
 }
 
-/// Gives the `request` of the command `name` the idempotency key that makes its repetitions safe. If the caller has set
+/// Gives the `request` of a command the idempotency key that makes its repetitions safe. If the caller has set
 /// no key, one is derived from the command's `id`.
-fn set_key(
-    request: &mut CallRequest,
-    node: &NodeContext,
-    name: &'static str,
-    id: MessageId,
-    context: &Context,
-) {
-    // Report an empty key here. The callee cannot notice one, since it sees only the key's hash.
-    if context.key.as_deref().is_some_and(|key| key.trim_start().is_empty()) {
-        report_empty_key(node, name);
-    }
-
+fn set_key(request: &mut CallRequest, node: &NodeContext, id: MessageId, context: &Context) {
     let key_of_id =
         || request::key_of(&[format!("{}/{id}", node.journal.incarnation()).as_bytes()]);
     request.headers.set(header::KEY, key_of_caller(context).unwrap_or_else(key_of_id));

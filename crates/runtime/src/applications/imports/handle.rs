@@ -66,7 +66,7 @@ impl ImportHandle {
         // in the group. An import would not do, since a shard has no import of itself.
         let own_shard = node.applications.shard.as_ref();
         if own_shard.is_some_and(|own| own.shards.name() == self.application) {
-            return Node(node).people().decrypt(data).await;
+            return Node::of(node).people().decrypt(data).await;
         }
         // Within a group of shards, only the shard that has encrypted the value has its key.
         if let Some(shards) = node.program.inventory.shards.get(&self.application) {

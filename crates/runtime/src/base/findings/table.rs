@@ -200,9 +200,6 @@ findings! {
     NeedsProgrammer, "warning" {
         /// Two aggregates [share a name](../reference/event-versions.md#names-that-are-shared).
         AggregateNameShared = "aggregate-name-shared" (category), Cause, "Two aggregates share a name";
-        /// A handler with a `Tx` has published, or sent a command without a key, and then ran again after a conflict.
-        /// Use `tx.send`.
-        CallRepeated = "call-repeated" (handler), Day, "A handler has repeated a call";
         /// A check of `node.register_check` has a bug.
         CheckPanicked = "check-panicked" (), Cause, "A health check has panicked on {node}";
         /// A command was sent with the [name of another type](../reference/event-versions.md#names-that-are-shared),
@@ -242,17 +239,11 @@ findings! {
         /// declare](../reference/service-rules.md#names-of-indexes). `kind` is `unique`, or the digits of a blind
         /// index.
         IndexUndeclared = "index-undeclared" (index, kind), Cause, "An index is not declared";
-        /// The program has sent a command with an empty or blank idempotency key, so an equal command with that key
-        /// does not run.
-        KeyEmpty = "key-empty" (command), Day, "A command has an empty idempotency key";
         /// A stream, an index, a singleton or the like exists on each shard, and the program has not
         /// [declared](../guide/shards.md#what-belongs-where) where it belongs. The message has the declaration to write.
         PlacementUndeclared = "placement-undeclared" (pub kind, name), Process, "The shards lack a declaration";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
-        /// A command with `Some(None)` or a similar value has got a recorded answer, which may be that of the command
-        /// with `None`. Use an enum.
-        RetryInDoubt = "retry-in-doubt" (command), Day, "A command may have got the answer of another";
         /// A request has run as [two commands of one
         /// route](../reference/command-versions.md#routes-and-handlers-that-change), or with both a `Tx` and a `Saga`.
         RetryRanTwice = "retry-ran-twice" (command, other), Day, "A request has run twice";

@@ -1,13 +1,10 @@
 //! Derives the idempotency key and the recorded metadata of a command from the [`Context`] of its call.
 //!
 //! A key is scoped to its owner, usually the authenticated caller, and to the name of the command. So two callers can
-//! both use the key `order-1` without getting each other's answers. This module also reports empty keys.
+//! both use the key `order-1` without getting each other's answers. This module also refuses blank keys.
 
-use catga_core::Context;
+use catga_core::{Context, Fault};
 use catga_engine::{IdempotencyKey, Metadata};
-
-use crate::FindingCode;
-use crate::base::context::NodeContext;
 
 /// The metadata of a call, as its effect records it.
 pub(crate) fn metadata(context: &Context) -> Metadata {
@@ -28,15 +25,17 @@ pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<Idempoten
         .map(|key| scoped_key(context.owner_of_key().as_deref(), name, key.to_string()))
 }
 
-/// Warns that `command` was sent with an empty or blank key, which usually comes from a variable that was not set. The
-/// command is not refused, since it may be the retry of one that is recorded under that key.
+/// True if the key of a call is empty or blank, which usually comes from a variable that was not set.
+pub(crate) fn has_blank_key(context: &Context) -> bool {
+    context.key.as_deref().is_some_and(|key| key.trim_start().is_empty())
+}
+
+/// Refuses a call with a blank key. Each equal call would otherwise get the first answer, and not run.
 #[cold]
-pub(crate) fn report_empty_key(node: &NodeContext, command: &str) {
-    let message = format!(
-        "`{command}` was sent with an empty key, so each equal command with that key gets the first answer and does \
-         not run; give each command its own key, or none"
-    );
-    node.findings.warn(FindingCode::KeyEmpty.finding(message).with("command", command));
+pub(crate) fn blank_key(name: &str) -> Fault {
+    Fault::invalid(format!(
+        "the key of `{name}` is blank; give each call its own `.key(…)`, or leave that out"
+    ))
 }
 
 /// Gives `key` its scope: the owner, which is empty if there is none, a line break, and the command's `name`.

@@ -40,7 +40,7 @@ pub(super) struct CommandAttempt<'r, 'a> {
     order: u64,
     /// The offset that the views had reached when the attempt began.
     guard: Guard,
-    /// What the handler has read and called while it ran.
+    /// What the handler has read while it ran.
     scope: HandlerScope,
     /// The stream or tag of each condition of the transaction, by the index of the condition in the effect. Conditions
     /// that are added afterwards, for the job that runs the command or for its idempotency key, have no entry.
@@ -210,6 +210,6 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
     }
 
     fn conflict(&self, conflict: Conflict) -> Unanswered {
-        Unanswered::Conflict(Box::new(conflict.after_calls(self.scope.has_unkeyed_call())))
+        Unanswered::Conflict(Box::new(conflict))
     }
 }

@@ -1,12 +1,11 @@
 //! Describes the conflict of an attempt: which effect came first, and in which queues the command waits for its rerun.
-//! Also counts conflicts, and warns if a rerun would repeat a call that the handler has made.
+//! Also counts conflicts.
 //!
 //! For example, two commands load the same account and both append to it. The condition of the second effect fails, so
 //! the second command waits in the queue of the account's stream, and then runs its handler again.
 
 use catga_core::{Condition, Offset, StreamName, Tag};
 
-use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
 
@@ -26,8 +25,6 @@ pub(super) struct Conflict {
     /// True if the condition is not on a stream. Despite the name, it may be on a tag or on a record, such as a
     /// person's.
     pub(super) is_on_tag: bool,
-    /// True if the handler has sent a command or published an event outside of its `Tx`, which a rerun would repeat.
-    pub(super) has_called: bool,
 }
 
 /// What a condition of an effect is about.
@@ -54,14 +51,8 @@ impl Subject {
 impl Conflict {
     /// The conflict of an attempt that records nothing, as with a transient rejection. Its handler saw the state after
     /// an effect that had no verdict yet. That effect then did not commit, so the result cannot be trusted.
-    pub(super) const RAN_AHEAD: Self = Self {
-        at: Offset::ZERO,
-        stream: None,
-        tag: None,
-        ran_ahead: true,
-        is_on_tag: false,
-        has_called: false,
-    };
+    pub(super) const RAN_AHEAD: Self =
+        Self { at: Offset::ZERO, stream: None, tag: None, ran_ahead: true, is_on_tag: false };
 
     /// A conflict on the effect's condition number `index`. `subjects` says what each of the conditions is about.
     pub(super) fn on(subjects: &[Subject], index: usize, at: Offset, ran_ahead: bool) -> Self {
@@ -71,29 +62,15 @@ impl Conflict {
         // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
         let is_on_tag = failed.stream().is_none();
-        Self { at, stream, tag, ran_ahead, is_on_tag, has_called: false }
+        Self { at, stream, tag, ran_ahead, is_on_tag }
     }
 
-    /// Sets [`has_called`](Self::has_called).
-    pub(super) fn after_calls(self, has_called: bool) -> Self {
-        Self { has_called, ..self }
-    }
-
-    /// Counts the conflict for its tag or stream. Also raises a finding if the handler has made calls outside of its
-    /// `Tx`: those calls have taken effect, although the attempt has not.
-    pub(super) fn report(&self, node: &NodeContext, handler: &str) {
+    /// Counts the conflict for its tag or stream.
+    pub(super) fn report(&self, node: &NodeContext) {
         if let Some(tag) = &self.tag {
             HotStreams::conflict(node, Contended::Tag, &StreamName::from_stored(tag.as_str()));
         } else if let Some(stream) = &self.stream {
             HotStreams::conflict(node, Contended::Stream, stream);
-        }
-
-        if self.has_called {
-            let message = format!(
-                "`{handler}` has sent a command or published an event outside of its `Tx`, and does that again after \
-                 a conflict; use `tx.send` or `tx.append`, or give the command a key"
-            );
-            node.findings.warn(FindingCode::CallRepeated.finding(message).with("handler", handler));
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Encodes a command, and computes the hashes by which a retry of the command is recognized. Also warns if a different
-//! command may have been mistaken for a retry.
+//! Encodes a command, and computes the hashes by which a retry of the command is recognized. Also refuses a command
+//! that a different one could be mistaken for.
 //!
 //! Passwords need care here. The handler must get them, possibly on another node, but no stored hash may depend on
 //! them. So a command with a `Password` is encoded twice: with blank passwords for the hashes, and in full for the
@@ -9,12 +9,10 @@ use std::any::TypeId;
 
 use bytes::Bytes;
 use catga_core::secret_fields::{with_blank_passwords, with_passwords};
-use catga_core::{Fault, Format, ReadBackError, Request, encoded, read_back_encoded};
+use catga_core::{Fault, Format, Request, encoded, read_back_encoded};
 
 use super::added_fields::{Codec, former_payloads};
 use super::typed_call::TypedCall;
-use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::command::admission::{PayloadForm, PayloadHashes, PayloadShape};
 use crate::command::faults::unencodable;
 use crate::command::payload_order::{list_order, tuple_order};
@@ -62,20 +60,17 @@ pub(crate) fn payload<M: Request>(
     Ok(Payload { bytes, hashes, has_private: fields.has_private, has_secret_reply })
 }
 
-/// Checks a call that was answered as a retry, and raises a finding if encoding and decoding changes its command.
+/// Refuses a command that `payload` does not decode to. Two different commands could otherwise have one payload, as
+/// with `Some(None)` and `None`, and under one key the second would get the answer of the first.
 ///
-/// Two different commands can then have one payload, as with `Some(None)` and `None`, and the answer may belong to the
-/// other command. A node with peers needs no check, since [`payload`] has rejected such a command.
-#[cold]
-pub(super) fn check_retry(node: &NodeContext, name: &str, typed: &dyn TypedCall, payload: &Bytes) {
-    if node.peers.is_none()
-        && let Err(error @ ReadBackError::Changed { .. }) =
-            with_passwords(|| typed.read_back(payload))
-    {
-        let message =
-            format!("`{name}` may have got the answer of another command, since it {error}");
-        node.findings.warn(FindingCode::RetryInDoubt.finding(message).with("command", name));
-    }
+/// Unlike [`payload`] on a node with peers, this leaves the message as it is.
+pub(super) fn check_read_back(
+    name: &str,
+    typed: &dyn TypedCall,
+    payload: &Bytes,
+) -> Result<(), Fault> {
+    with_passwords(|| typed.read_back(payload))
+        .map_err(|error| error.fault(format_args!("command `{name}`")))
 }
 
 /// Decodes `payload`, to compare it with a recorded command whose bytes differ.

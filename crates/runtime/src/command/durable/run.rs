@@ -147,7 +147,7 @@ impl Run<'_> {
                 Err(Unanswered::Failed(fault)) => return Err(fault),
                 Err(Unanswered::Conflict(conflict)) => conflict,
             };
-            conflict.report(&commands.node, path.name);
+            conflict.report(&commands.node);
 
             // The command must queue on another node. The router sees `queue_at`, ignores the fault that this function
             // returns, and forwards the command to that node.

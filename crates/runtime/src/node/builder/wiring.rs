@@ -321,7 +321,7 @@ impl Wiring {
     pub fn client<C: Contract>(&mut self) -> Client<C> {
         self.refer_to::<C>();
         self.views.add_client(ContractList::of::<C>().iter().map(|(message, _)| message));
-        Client::wired(NodeHandle(self.node.clone()))
+        Client::wired(NodeHandle::of(self.node.clone()))
     }
 
     /// Returns a guard for calls to an external system. `name` identifies it in errors, logs and metrics.
@@ -343,7 +343,7 @@ impl Wiring {
     /// Returns a handle to the node that is being built. It works once the node runs.
     pub fn node_handle(&self) -> NodeHandle {
         self.views.add_node_handle();
-        NodeHandle(self.node.clone())
+        NodeHandle::of(self.node.clone())
     }
 
     /// Notes that each message of `C` needs a handler, which [`check_contracts`](Self::check_contracts) later verifies.

@@ -3,11 +3,12 @@
 use std::marker::PhantomData;
 
 use catga_core::{
-    Context, EventIdentity, Fault, HandlerScope, Offset, Outcome, Position, Source, StreamEvent,
-    Timestamp, count_side_effects, new_event,
+    Context, EventIdentity, Fault, Offset, Outcome, Position, Source, StreamEvent, Timestamp,
+    count_side_effects, new_event,
 };
 use catga_host::{BoxFuture, timeout};
 
+use super::in_tx::{is_keyed, unkeyed_append};
 use crate::CallOptions;
 use crate::command::direct_append::DirectAppend;
 use crate::node::NodeInner;
@@ -53,6 +54,8 @@ pub struct Appending<'a, S> {
     /// True if the unset fields of `context` are to be filled from the calling handler's context. False once the caller
     /// has replaced the whole context.
     inherits: bool,
+    /// True if a handler with a `Tx` makes the call.
+    is_in_tx: bool,
     stream: PhantomData<fn(S)>,
 }
 
@@ -67,10 +70,10 @@ pub struct Appended {
 }
 
 impl<'a, S> Appending<'a, S> {
-    pub(crate) fn new(node: &'a NodeInner) -> Self {
+    pub(crate) fn new(node: &'a NodeInner, is_in_tx: bool) -> Self {
         let append = Ok(DirectAppend::default());
         let context = Context::default();
-        Self { node, append, context, inherits: true, stream: PhantomData }
+        Self { node, append, context, inherits: true, is_in_tx, stream: PhantomData }
     }
 
     /// Adds `events`. Their type may differ from that of the earlier events.
@@ -129,7 +132,9 @@ impl<'a, S> IntoFuture for Appending<'a, S> {
     type IntoFuture = BoxFuture<'a, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        run(self.node, self.append, self.context, self.inherits)
+        let is_refused = self.is_in_tx && !is_keyed(&self.context);
+        let append = if is_refused { Err(unkeyed_append()) } else { self.append };
+        run(self.node, append, self.context, self.inherits)
     }
 }
 
@@ -150,11 +155,6 @@ fn run(
             crate::base::context::check_incarnation(&*node.context.journal, seen)?;
         }
 
-        // If the caller is a handler, note that it has made an append without a key or an id. Such an append is not
-        // deduplicated, so it would be recorded twice if the handler ran again after a conflict.
-        if context.key.is_none() && context.message_id.is_none() {
-            HandlerScope::note_publication();
-        }
         count_side_effects(1);
         let (offset, version) =
             append.run(&node.commands, &context).await.inspect_err(|fault| {

@@ -62,7 +62,7 @@ impl<C: Contract> Client<C> {
         Self { node: NodeRef::Wired(node), contract: PhantomData }
     }
 
-    /// Sends a command of the contract.
+    /// Sends a command of the contract. A handler with a `Tx` is refused, and uses `tx.send`.
     ///
     /// # Errors
     /// A rejection of the handler, or a fault.

@@ -7,12 +7,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{
-    Answer, Context, CurrentCall, Envelope, Failure, HandlerScope, ReadLevel, Request, Slot,
-};
+use catga_core::{Answer, Context, CurrentCall, Envelope, Failure, ReadLevel, Request, Slot};
 
 use super::limited::{self, is_limited, is_plain};
 use super::options::replace_context;
+use crate::applications::is_command;
+use crate::command::admission::call_context::{blank_key, has_blank_key};
 use crate::node::NodeInner;
 
 pin_project_lite::pin_project! {
@@ -134,13 +134,16 @@ impl<M: Request> Future for CallFuture<'_, M> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let is_first_poll = this.message.is_some();
-        if is_first_poll {
-            HandlerScope::note_call::<M>(this.envelope.as_ref().map(|envelope| &envelope.context));
-        }
         let mut polled = match this.message.take() {
             // The fast path: the call has no options, and there is no calling handler to inherit options from.
             Some(message) if this.envelope.is_none() && !CurrentCall::is_set() => {
                 this.node.start(message, None, this.slot, cx)
+            }
+            Some(_)
+                if is_command::<M>()
+                    && this.envelope.as_ref().is_some_and(|it| has_blank_key(&it.context)) =>
+            {
+                Poll::Ready(Err(Failure::Fault(blank_key(M::NAME))))
             }
             Some(message) => {
                 let envelope = inherit(this.envelope.take());

@@ -19,7 +19,8 @@ pub trait CallOptions: Sized {
         self
     }
 
-    /// Sets the idempotency key: a later call of the same command with the same key gets the first answer.
+    /// Sets the idempotency key: a later call of the same command with the same key gets the first answer. A
+    /// command with a blank key is refused.
     ///
     /// A query, or a command without a `Tx`, records nothing and runs again. Such a command can pass
     /// [its key](Context::key) on.

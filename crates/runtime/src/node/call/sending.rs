@@ -10,6 +10,7 @@ use catga_core::{Answer, Command, Context, Replied};
 use crate::CallOptions;
 use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
+use crate::node::call::in_tx::{is_keyed, unkeyed_command};
 
 pin_project_lite::pin_project! {
     /// A command that is not sent yet: set [options](CallOptions) and await it for the answer.
@@ -18,6 +19,8 @@ pin_project_lite::pin_project! {
     /// still be recorded. Retry it with the same id or key to get its outcome.
     #[must_use = "a command that is not awaited is not sent"]
     pub struct Sending<'a, M: Command> {
+        // True if a handler with a `Tx` makes the call.
+        is_in_tx: bool,
         #[pin]
         call: CallFuture<'a, M>,
     }
@@ -25,8 +28,8 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Command> Sending<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
-        Self { call: CallFuture::new(node, message, None) }
+    pub(crate) fn new(node: &'a NodeInner, message: M, is_in_tx: bool) -> Self {
+        Self { is_in_tx, call: CallFuture::new(node, message, None) }
     }
 
     /// Returns the answer together with the id and position of the command.
@@ -64,7 +67,12 @@ impl<M: Command> Future for Sending<'_, M> {
 
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
-        self.project().call.poll_command(cx)
+        let this = self.project();
+        // Only the first poll can check, since it takes the options.
+        if std::mem::take(this.is_in_tx) && !this.call.context().is_some_and(is_keyed) {
+            return Poll::Ready(Err(unkeyed_command(M::NAME).into()));
+        }
+        this.call.poll_command(cx)
     }
 }
 

@@ -102,7 +102,7 @@ impl Assembly {
         if let Some(peers) = &node.context.peers {
             peers.serve(Arc::new(PeerRequestHandler(Arc::downgrade(&node))));
         }
-        Node(node)
+        Node::of(node)
     }
 
     /// Passes the declarations of the services to `commands`. Also connects the `dependencies` (the outside systems

@@ -89,12 +89,13 @@ impl dyn DeliveryTarget + '_ {
             let mut context = event.meta.context();
             context.failed_attempts = attempt.saturating_sub(1);
 
+            let has_tx = tx.is_some();
             let call = self.call(event, &delivery, &context, tx)?;
             let call = CurrentJob::of_delivery(self.name(), event).handle().scope(call);
             // `CallSite::has_called` works only inside the `scope` below, so read it there and return it with the
             // error.
             let call = call.map_err(|error| (error, CallSite::has_called()));
-            let (delivered, postponed_for) = CallSite::Attempt.scope(call).await;
+            let (delivered, postponed_for) = CallSite::Attempt.scope(call).with_tx(has_tx).await;
 
             let Err((error, has_called)) = delivered else { return Ok(()) };
             let error = WorkError::from(error.into_chain());

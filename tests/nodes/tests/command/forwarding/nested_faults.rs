@@ -15,7 +15,7 @@ struct Relay(NodeHandle);
 impl Relay {
     async fn pass(&self, cmd: Pass, _tx: &mut Tx) -> Answer<()> {
         let depth = cmd.0.checked_sub(1).ok_or_else(|| Fault::denied("no"))?;
-        self.0.get()?.send(Pass(depth)).await
+        self.0.get()?.send(Pass(depth)).key(depth.to_string()).await
     }
 }
 

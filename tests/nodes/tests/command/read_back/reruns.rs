@@ -1,4 +1,4 @@
-//! After a conflict, a command is decoded from its payload. It must not run as another command.
+//! A rerun decodes a command from its payload, and a retry is recognized by it. Neither may take it for another.
 
 use catga::prelude::*;
 use catga::{Failure, FaultCode};
@@ -47,6 +47,18 @@ fn a_command_that_its_payload_changes_does_not_run_again() {
                 answer.map_err(|it| Failure::into_fault(it).code())
             };
             assert_eq!(join_all((0..2).map(patch)).await, [Ok(true), second]);
+        }
+    });
+}
+
+#[test]
+fn a_command_that_its_payload_changes_neither_takes_a_key_nor_gets_its_answer() {
+    run(1, async |host| {
+        let node = Catga::builder().host(host).service(|_| Contacts).start().await.expect("starts");
+        let refused = Err(FaultCode::Unreadable);
+        for (phone, expected) in [(Some(None), refused), (None, Ok(false)), (Some(None), refused)] {
+            let answer = node.send(Patch { phone }).key("k").await;
+            assert_eq!(answer.map_err(|it| Failure::into_fault(it).code()), expected);
         }
     });
 }

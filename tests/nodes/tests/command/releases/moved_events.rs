@@ -33,12 +33,6 @@ release!(Tagged, WithTags, "book", key = book, tag = text, tag = shelf);
 #[command(name = "load")]
 struct Load(String, String);
 
-#[derive(Command, Serialize, Deserialize)]
-#[command(name = "patch")]
-struct Patch {
-    phone: Option<()>,
-}
-
 struct Loading;
 
 #[service]
@@ -54,10 +48,6 @@ impl Loading {
             }
             _ => _ = tx.load::<Book>(&cmd.1).await?,
         }
-        Ok(())
-    }
-
-    async fn patch(&self, _cmd: Patch, _tx: &mut Tx) -> Answer<()> {
         Ok(())
     }
 }
@@ -253,16 +243,6 @@ fn a_renamed_field_of_a_recorded_result_is_reported() {
         app.pass(SECOND).await;
         app.release(quoting!(Reworded)).await;
         assert_eq!(codes(&app), ["field-in-doubt"; 2]);
-    });
-}
-
-#[test]
-fn a_retry_that_is_encoded_like_another_command_is_reported() {
-    after_restart(async |app| {
-        for (phone, found) in [(None, &[][..]), (None, &[]), (Some(()), &["retry-in-doubt"])] {
-            app.node().send(Patch { phone }).key("patch").await.expect("answered");
-            assert_eq!(codes(app), found);
-        }
     });
 }
 

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, EncodedCommand, Fault, FaultCode, MessageId, Report, Request};
+use catga_core::{CallSite, Context, EncodedCommand, Fault, FaultCode, MessageId, Report, Request};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -238,7 +238,8 @@ impl<'a> Caller<'a> {
             return (saga.take_writes(), None);
         }
         let mut machine = Machine::new(self.sagas, saga);
-        machine.advance();
+        // The caller may have a `Tx`, but the saga begins only once. So the handles that it takes may send anything.
+        CallSite::outside_tx(|| machine.advance());
         if machine.run.saga.record.block.is_some() {
             // Record the saga as running even though it is blocked. Its worker then hits the same problem, and reports
             // it.
