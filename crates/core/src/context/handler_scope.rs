@@ -5,15 +5,14 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::Poll;
 
 use super::call_site::State;
-use crate::dispatch::{is_command, panicked};
-use crate::{Answer, CallSite, Context, Request, TxReads, panic_message};
+use crate::dispatch::panicked;
+use crate::{Answer, CallSite, TxReads, panic_message};
 
 thread_local! {
     pub(super) static NOTES: Notes = const {
         Notes {
             site: Cell::new(State::at(CallSite::Other)),
             views: Cell::new(0),
-            has_unkeyed_call: Cell::new(false),
             is_query: Cell::new(false),
         }
     };
@@ -24,7 +23,6 @@ pub(super) struct Notes {
     pub(super) site: Cell<State>,
     /// The views that it has read.
     pub(super) views: Cell<u64>,
-    has_unkeyed_call: Cell<bool>,
     is_query: Cell<bool>,
 }
 
@@ -32,7 +30,6 @@ pub(super) struct Notes {
 #[derive(Debug, Default)]
 pub struct HandlerScope {
     reads: TxReads,
-    has_unkeyed_call: bool,
 }
 
 impl HandlerScope {
@@ -59,10 +56,8 @@ impl HandlerScope {
     ) -> Poll<Answer<R, E>> {
         let polled = NOTES.with(|notes| {
             let site = notes.site.replace(State::at(CallSite::Transaction));
-            let has_unkeyed_call = notes.has_unkeyed_call.replace(self.has_unkeyed_call);
             let polled = self.reads.collect(|| catch_unwind(AssertUnwindSafe(poll)));
             notes.site.set(site);
-            self.has_unkeyed_call = notes.has_unkeyed_call.replace(has_unkeyed_call);
             polled
         });
         polled.unwrap_or_else(|panic| {
@@ -74,32 +69,6 @@ impl HandlerScope {
     #[inline]
     pub fn take_reads(&mut self) -> TxReads {
         std::mem::take(&mut self.reads)
-    }
-
-    /// True if the handler has published, or sent a command without a key or an id. A rerun does that again.
-    pub fn has_unkeyed_call(&self) -> bool {
-        self.has_unkeyed_call
-    }
-
-    /// Notes that the current handler publishes an event.
-    #[inline]
-    pub fn note_publication() {
-        NOTES.with(|notes| notes.has_unkeyed_call.set(true));
-    }
-
-    /// Notes that the current handler begins a call of `M`.
-    #[inline]
-    pub fn note_call<M: Request>(context: Option<&Context>) {
-        if is_command::<M>() {
-            Self::note_command(context);
-        }
-    }
-
-    #[inline]
-    fn note_command(context: Option<&Context>) {
-        if context.is_none_or(|it| it.key.is_none() && it.message_id.is_none()) {
-            NOTES.with(|notes| notes.has_unkeyed_call.set(true));
-        }
     }
 }
 
@@ -113,15 +82,12 @@ mod tests {
         let (mut outer, mut inner) = (HandlerScope::default(), HandlerScope::default());
         let polled: Poll<Answer<()>> = outer.poll("outer", || {
             inner.poll("inner", || {
-                HandlerScope::note_publication();
                 panic!("at {:?}", CallSite::current())
             })
         });
         let Poll::Ready(Err(Failure::Fault(fault))) = polled else { panic!("{polled:?}") };
         assert_eq!(fault.code(), FaultCode::Panicked);
         assert_eq!(fault.message(), "the handler of `inner` panicked: at Transaction");
-        assert!(inner.has_unkeyed_call());
-        assert!(!outer.has_unkeyed_call());
         assert_eq!(CallSite::current(), CallSite::Other);
     }
 }

@@ -9,6 +9,7 @@ mod hot_tags;
 mod idempotency;
 mod layers;
 mod metadata;
+mod nested_calls;
 mod one_stream;
 mod queries;
 mod read_back;

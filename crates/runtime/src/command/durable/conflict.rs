@@ -1,5 +1,5 @@
 //! Describes the conflict of an attempt: which effect came first, and in which queues the command waits for its rerun.
-//! Also counts conflicts, and warns if a rerun would repeat a call that the handler has made.
+//! Also counts conflicts.
 //!
 //! For example, two commands load the same account and both append to it. The condition of the second effect fails, so
 //! the second command waits in the queue of the account's stream, and then runs its handler again.
@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use catga_core::{Condition, Offset, StreamName, Tag};
 
-use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
 use crate::command::views::{Contest, Guards, Views};
@@ -33,8 +32,6 @@ pub(super) struct Conflict {
     /// True if the condition is not on a stream. Despite the name, it may be on a tag, a view or a record, such as
     /// a person's.
     pub(super) is_on_tag: bool,
-    /// True if the handler has sent a command or published an event outside of its `Tx`, which a rerun would repeat.
-    pub(super) has_called: bool,
 }
 
 /// What a condition of an effect is about.
@@ -69,7 +66,6 @@ impl Conflict {
         guards: None,
         ran_ahead: true,
         is_on_tag: false,
-        has_called: false,
     };
 
     /// A conflict on the effect's condition number `index`. `subjects` says what each of the conditions is about.
@@ -88,13 +84,7 @@ impl Conflict {
             guards: None,
             ran_ahead,
             is_on_tag,
-            has_called: false,
         }
-    }
-
-    /// Sets [`has_called`](Self::has_called).
-    pub(super) fn after_calls(self, has_called: bool) -> Self {
-        Self { has_called, ..self }
     }
 
     /// Waits until the views on which the failed condition depends have folded up to `offset`. `of_service` are the
@@ -108,23 +98,14 @@ impl Conflict {
         }
     }
 
-    /// Counts the conflict for its subject. Also raises a finding if the handler has made calls outside of its
-    /// `Tx`: those calls have taken effect, although the attempt has not.
-    pub(super) fn report(&self, node: &NodeContext, handler: &str) {
+    /// Counts the conflict for its subject.
+    pub(super) fn report(&self, node: &NodeContext) {
         if let Some(view) = self.contest.as_ref().and_then(Contest::view) {
             HotStreams::conflict(node, Contended::View, &view);
         } else if let Some(tag) = &self.tag {
             HotStreams::conflict(node, Contended::Tag, &StreamName::from_stored(tag.as_str()));
         } else if let Some(stream) = &self.stream {
             HotStreams::conflict(node, Contended::Stream, stream);
-        }
-
-        if self.has_called {
-            let message = format!(
-                "`{handler}` has sent a command or published an event outside of its `Tx`, and does that again after \
-                 a conflict; use `tx.send` or `tx.append`, or give the command a key"
-            );
-            node.findings.warn(FindingCode::CallRepeated.finding(message).with("handler", handler));
         }
     }
 }
