@@ -245,5 +245,5 @@ pub use catga_macros::{
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
     Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
-    Sending, SingletonResult, StartError, StartFault, States, Wiring,
+    Sending, SingletonResult, StartError, StartFault, States, Wiring, read_locally,
 };

@@ -68,6 +68,8 @@ pub enum FaultReason {
     Queued,
     /// The handler of another application is still running.
     CalleeAtWork,
+    /// A read could not wait for each acknowledged write. A local one would be answered.
+    NotCurrent,
 }
 
 /// Whether a failed call was executed. This does not cover earlier calls with the same id or key.

@@ -91,20 +91,24 @@ pub trait Command: Request<Kind = CommandKind> {}
     note = "derive `Query` on `{Self}`, or `send` it if it is a command"
 )]
 pub trait Query: Request<Kind = QueryKind> {
-    /// The default read level.
-    const LEVEL: ReadLevel = ReadLevel::Local;
+    /// The read level, unless the caller chooses another one.
+    const LEVEL: ReadLevel = ReadLevel::Linearizable;
+
+    /// True if the query names its level, and so keeps it within a local read.
+    #[doc(hidden)]
+    const NAMES_LEVEL: bool = false;
 }
 
 /// How recent the state must be that a query reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ReadLevel {
-    /// The current state of this node.
-    #[default]
+    /// The current state of this node, which may lack acknowledged writes. It needs no quorum.
     Local,
     /// The state of this node, at least at the position that the caller has seen.
     Session,
     /// A state that includes everything that any node acknowledged before the query.
+    #[default]
     Linearizable,
 }
 

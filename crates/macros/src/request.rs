@@ -69,7 +69,10 @@ pub(crate) fn query(input: TokenStream) -> TokenStream {
     let known = &["name", "reply", "error", "level", "check", "format", "version"];
     expand(input, Options::new("query", known), |root, ident, level| {
         let level = level.map(|level| {
-            quote! { const LEVEL: #root::ReadLevel = #root::ReadLevel::#level; }
+            quote! {
+                const LEVEL: #root::ReadLevel = #root::ReadLevel::#level;
+                const NAMES_LEVEL: bool = true;
+            }
         });
         quote! {
             #[automatically_derived]
@@ -221,6 +224,7 @@ mod tests {
             #[automatically_derived]
             impl my::catga::Query for Ping {
                 const LEVEL: my::catga::ReadLevel = my::catga::ReadLevel::Linearizable;
+                const NAMES_LEVEL: bool = true;
             }
         };
         assert_eq!(written.to_string(), expected.to_string());

@@ -11,6 +11,7 @@
 //! | the error of an attempt, and its retry | [`work_error`], [`job_error`], [`retry_hints`], [`dead_letter`] |
 //! | the texts of errors | [`error_texts`], [`error_cause`], [`stored_texts`] |
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
+//! | how recent a read is | [`reads`] |
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
 //! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
@@ -39,6 +40,7 @@ pub(crate) mod payload_json;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod race;
+pub(crate) mod reads;
 pub(crate) mod retry_hints;
 pub(crate) mod search_text;
 pub(crate) mod shard_rule;

@@ -146,6 +146,8 @@ pub(crate) struct NodeInner {
     pub(crate) registry: Registry,
     /// For each message type, the views that its service reads. A read waits until these views are current.
     pub(crate) views: HashMap<TypeId, Views>,
+    /// The views of all services. While all are current, a read need not look up those of its service.
+    pub(crate) all_views: Views,
     pub(crate) commands: Arc<Commands>,
     /// Runs the commands that peers forward.
     pub(crate) remote_handlers: RemoteHandlers,
@@ -214,7 +216,8 @@ impl Node {
         Sending::new(&self.0, command)
     }
 
-    /// Sends a query to its handler; await the result for the answer.
+    /// Sends a query to its handler; await the result for the answer. It sees each acknowledged write, unless it has
+    /// another [level](Asking::level).
     #[inline]
     pub fn ask<M: Query>(&self, query: M) -> Asking<'_, M> {
         Asking::new(&self.0, query)
@@ -274,19 +277,23 @@ impl Node {
         self.0.context.position(self.0.context.journal.applied().get())
     }
 
-    /// Waits until this node has applied everything that any node has acknowledged before this call. The next read of
-    /// [`States`](crate::States) is then linearizable, also outside a query: an authenticator finds a session that
-    /// another node has just begun. In a cluster, it costs a round trip to the leader.
+    /// Waits until this node and its projections have everything that any node has acknowledged before this call. In a
+    /// cluster, it costs a round trip to the leader.
     ///
-    /// It does not wait for projections and tables. To read those, ask a linearizable query.
+    /// Only a `View` that is read outside of its service's handlers needs this, as in a task that a handler has spawned.
+    /// Other reads wait by themselves.
     ///
     /// # Errors
-    /// When no leader confirms that within `limits.deadline`, or the node is shutting down.
+    /// When no leader confirms that within `limits.deadline`, a projection lags, or the node is shutting down.
     ///
     /// # Cancel safety
     /// Cancel-safe.
     pub async fn catch_up(&self) -> Result<(), Fault> {
-        self.0.context.current_journal().await.map(drop)
+        let context = &self.0.context;
+        context.current_journal().await?;
+        let projections = self.0.projections.0.iter().map(|projector| projector.folded.clone());
+        let projections = Views::new(projections.collect());
+        projections.reach_applied(context).await
     }
 
     /// The name of the node (`NODE_ID`).

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{Fault, FaultCode, Offset};
-use catga_host::timeout;
+use catga_host::{BoxFuture, timeout};
 use catga_journal::LogIndex;
+use futures_util::FutureExt;
+use futures_util::future::{Shared, WeakShared};
 use prost::Message;
 use tokio::sync::oneshot;
 
@@ -21,6 +23,18 @@ use crate::shared::TapeShared;
 
 /// The pause before a node asks again, when the leader may have changed.
 const RETRY_AFTER: Duration = Duration::from_millis(10);
+
+type LeaderQuery = BoxFuture<'static, Result<LogIndex, Fault>>;
+
+/// The requests of a follower for a read index. It sends one at a time, for all callers that wait.
+///
+/// The callers own the requests, so one that all its callers have dropped ends.
+#[derive(Default)]
+pub(crate) struct LeaderQueries {
+    sent: Option<WeakShared<LeaderQuery>>,
+    /// A new caller joins this one, since the sent request may miss entries that were acknowledged before the call.
+    next: Option<WeakShared<LeaderQuery>>,
+}
 
 /// Returns a read index once this node has applied it.
 pub(crate) async fn read_index(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
@@ -55,7 +69,35 @@ async fn confirm(shared: &Arc<TapeShared>) -> Result<LogIndex, Fault> {
     if shared.leads_at(&cursor) || shared.commands.is_closed() {
         return confirm_here(shared).await;
     }
-    let leader = cursor.leader.ok_or_else(|| faults::unavailable("no leader is known"))?;
+    next_query(shared).await
+}
+
+/// The request that goes to the leader once the sent one has ended.
+fn next_query(shared: &Arc<TapeShared>) -> Shared<LeaderQuery> {
+    let mut queries = shared.leader_queries.lock();
+    if let Some(next) = queries.next.as_ref().and_then(WeakShared::upgrade) {
+        return next;
+    }
+    let sent = queries.sent.as_ref().and_then(WeakShared::upgrade);
+    let shared = Arc::clone(shared);
+    let query: LeaderQuery = Box::pin(async move {
+        if let Some(sent) = sent {
+            let _ = sent.await;
+        }
+        {
+            let mut queries = shared.leader_queries.lock();
+            queries.sent = queries.next.take();
+        }
+        ask_leader(&shared).await
+    });
+    let query = query.shared();
+    queries.next = query.downgrade();
+    query
+}
+
+async fn ask_leader(shared: &TapeShared) -> Result<LogIndex, Fault> {
+    let leader = shared.view().cursor.leader.clone();
+    let leader = leader.ok_or_else(|| faults::unavailable("no leader is known"))?;
     // Short enough to retry at a new leader before the caller times out.
     let within = shared.options.timing.answer_timeout / 3;
     let reply = calls::call(shared, &leader, Topic::ReadIndex, Bytes::new(), within).await;

@@ -17,6 +17,7 @@ use crate::format::genesis::Genesis;
 use crate::messages::{ApplyMessage, DriverMessage};
 use crate::peers::members::Members;
 use crate::peers::split::SplitMessages;
+use crate::read_index::LeaderQueries;
 use crate::snapshots::transfers::SnapshotTransfers;
 use crate::watched::Watched;
 use crate::{Address, Courier, Options, RequestHandler, Space, Store, Tape};
@@ -51,6 +52,7 @@ pub(crate) struct TapeShared {
     pub(crate) backed_up: AtomicU64,
     pub(crate) append_permits: Arc<Semaphore>,
     pub(crate) read_permits: Arc<Semaphore>,
+    pub(crate) leader_queries: Mutex<LeaderQueries>,
     pub(crate) state: Watched<LogState>,
     /// The term of `state`.
     pub(crate) term: AtomicU64,
@@ -170,6 +172,7 @@ impl TapeShared {
             backed_up: AtomicU64::new(0),
             append_permits: Arc::new(Semaphore::new(APPENDS_MAX)),
             read_permits: Arc::new(Semaphore::new(READS_MAX)),
+            leader_queries: Mutex::default(),
             state: Watched::new(state),
             term: AtomicU64::new(0),
             split: Mutex::default(),

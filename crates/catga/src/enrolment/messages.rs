@@ -62,7 +62,6 @@ pub struct JoinTokenStatus {
     name = "catga.join-token.get",
     reply = JoinTokenStatus,
     error = EnrolmentError,
-    level = Linearizable,
     crate = "crate"
 )]
 #[serde(rename_all = "camelCase")]

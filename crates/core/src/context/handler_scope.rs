@@ -14,7 +14,6 @@ thread_local! {
             site: Cell::new(State::at(CallSite::Other)),
             views: Cell::new(0),
             has_unkeyed_call: Cell::new(false),
-            is_query: Cell::new(false),
         }
     };
 }
@@ -25,7 +24,6 @@ pub(super) struct Notes {
     /// The views that it has read.
     pub(super) views: Cell<u64>,
     has_unkeyed_call: Cell<bool>,
-    is_query: Cell<bool>,
 }
 
 /// What one run of a handler has done outside of its [`Tx`](crate::Tx).
@@ -36,20 +34,6 @@ pub struct HandlerScope {
 }
 
 impl HandlerScope {
-    /// Polls a query, which has waited for its own read level. `poll` must not panic.
-    #[inline]
-    pub fn poll_query<T>(poll: impl FnOnce() -> T) -> T {
-        let outer = NOTES.with(|notes| notes.is_query.replace(true));
-        let polled = poll();
-        NOTES.with(|notes| notes.is_query.set(outer));
-        polled
-    }
-
-    /// True within [`poll_query`](Self::poll_query).
-    pub fn is_query() -> bool {
-        NOTES.with(|notes| notes.is_query.get())
-    }
-
     /// Polls the handler of `command` at the site [`Transaction`](CallSite::Transaction). A panic is its answer.
     #[inline]
     pub fn poll<R, E>(

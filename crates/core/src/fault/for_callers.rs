@@ -1,6 +1,6 @@
 //! What a caller outside the node learns of a fault or a rejection: a status of HTTP, and a text.
 
-use crate::{Fault, FaultCode, FaultKind, Outcome, RejectionKind};
+use crate::{Fault, FaultCode, FaultKind, FaultReason, Outcome, RejectionKind};
 
 impl Fault {
     /// `docs/reference/faults.md` lists the same statuses.
@@ -37,6 +37,9 @@ impl Fault {
             | FaultCode::SagaCancelled,
             _,
         ) if self.ended_calls() <= 1 => return None,
+        _ if self.reason() == Some(FaultReason::NotCurrent) => {
+            "this node may lack recent writes, so it answers only reads with `Catga-Read: local`"
+        }
         (FaultCode::PersonErased, _) => "the person was erased",
         (FaultCode::StreamExists, _) => "the stream exists already",
         (FaultCode::StreamEnded, _) => "the stream has ended",

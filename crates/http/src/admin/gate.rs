@@ -9,12 +9,13 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use axum::routing::MethodRouter;
+use catga_runtime::read_locally;
 use serde_json::{Map, Value};
 
 use super::operator::Operator;
 use crate::auth::access::{Guard, admit};
 use crate::base::handler::Handler;
-use crate::base::middleware::{Next, from_fn_with_state};
+use crate::base::middleware::{Next, from_fn, from_fn_with_state};
 use crate::base::trace::{new_trace, trace_in};
 use crate::openapi::document::BuiltIn;
 use crate::request::preconditions;
@@ -33,7 +34,10 @@ struct Gate {
 
 pub(super) fn guarded(handler: Handler, operation: &BuiltIn, guard: &Arc<Guard>) -> MethodRouter {
     let gate = Gate { guard: guard.clone(), role: operation.role };
-    let handler = handler.on(&operation.method);
+    // An operator must see the history without a quorum. The authenticator runs outside of this layer, so it never
+    // admits a caller by stale state.
+    let locally = from_fn(|request, next: Next| read_locally(next.run(request)));
+    let handler = handler.on(&operation.method).route_layer(locally);
     let handler = match operation.method.is_safe() {
         true => handler,
         false => handler.route_layer(from_fn_with_state((operation.name, gate.role), log_change)),

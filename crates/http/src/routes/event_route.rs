@@ -11,7 +11,7 @@ use axum::http::header::VARY;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Context, Fault, FaultCode, Offset, Position, StreamName, ViewSet};
+use catga_core::{Context, Fault, FaultCode, Offset, Position, ReadLevel, StreamName, ViewSet};
 use catga_host::BoxFuture;
 use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
 use futures_util::stream::unfold;
@@ -152,6 +152,10 @@ impl EventRoute {
         let request = if is_stream { detached(request) } else { request };
         // `check` compares the tenants after each read, since another tenant may begin the stream meanwhile.
         let events = self.node().events().all_tenants().stream_named(stream.clone());
+        // A live reader gets the events that this node lacks now once they arrive.
+        let is_local =
+            is_stream || matches!(headers.level, Some(ReadLevel::Local | ReadLevel::Session));
+        let events = if is_local { events.local() } else { events };
         let route = Arc::clone(self);
         let reader = AdmittedRequest { route, stream, request, admitted, context, trace };
         let events = match after.filter(|_| !(is_reset && is_stream)) {
@@ -215,7 +219,7 @@ impl AdmittedRequest {
         let other =
             route.key.key(&decoded).map(|key| StreamName::new(route.writers.category, &key));
         let Some(other) = other.ok().filter(|other| *other != self.stream) else { return Ok(()) };
-        let page = route.node().events().all_tenants().stream_named(other).page(1).await;
+        let page = route.node().events().all_tenants().stream_named(other).local().page(1).await;
         if page.map_err(|fault| self.problem(&fault))?.events.is_empty() {
             return Ok(());
         }

@@ -121,19 +121,20 @@ impl NodeContext {
     /// everything up to it. Fails if this takes longer than `limit`.
     pub(crate) async fn confirmed_head(&self, limit: Duration) -> Result<Position, Fault> {
         let head = timeout(&*self.host, limit, self.linearizable_head()).await;
-        head.map_err(|_| not_reached("a confirmed head of the journal"))?
+        head.map_err(|_| no_confirmed_head())?
     }
 
     /// As [`confirmed_head`](Self::confirmed_head), without a time limit.
     pub(crate) async fn linearizable_head(&self) -> Result<Position, Fault> {
         match self.peers {
-            Some(_) => Box::pin(self.head_of_any_leader()).await,
+            Some(_) => Box::pin(self.head_of_any_leader(Duration::MAX)).await,
             None => self.journal.head(ReadLevel::Linearizable).await,
         }
     }
 
     /// Requests the confirmed head in a cluster, and repeats the request until it succeeds or can no longer succeed.
-    async fn head_of_any_leader(&self) -> Result<Position, Fault> {
+    /// No request is repeated after the time `last_try`.
+    pub(super) async fn head_of_any_leader(&self, last_try: Duration) -> Result<Position, Fault> {
         for repeated in 0.. {
             // Fail at once, with the reason, if the journal is unavailable: it would confirm nothing.
             if let Some(why) = self.journal.unavailable() {
@@ -149,6 +150,7 @@ impl NodeContext {
                 Err(fault) if !fault.is_retryable() || self.journal.failure().is_some() => {
                     return Err(fault);
                 }
+                Err(fault) if self.host.now() >= last_try => return Err(fault),
                 Err(_) => {}
             }
 
@@ -212,6 +214,11 @@ pub(crate) fn check_incarnation(journal: &dyn Journal, seen: Position) -> Result
              you have seen; read again without a position"
         ),
     ))
+}
+
+/// The fault of a wait for the confirmed head that has timed out.
+pub(super) fn no_confirmed_head() -> Fault {
+    not_reached("a confirmed head of the journal")
 }
 
 /// The fault of a wait that has timed out before this node reached `what`, such as a position.

@@ -2,7 +2,7 @@
 //!
 //! A view is a projection or a table. It folds events after they are applied, so it may lag behind the journal. This
 //! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
-//! the feature folder [`views`](crate::views).
+//! the feature folder [`views`](crate::views). [`catching_up`] has the wait of code without a `Tx`.
 //!
 //! The children implement *guards*. A handler that decides from a view calls `tx.require(tag)`. If the view had not yet
 //! folded some event with that tag, the effect does not count and the handler runs again.
@@ -16,6 +16,7 @@
 //! - [`claims`] makes two handlers conflict if they take the same value, such as a user name, under different tags.
 
 mod all_views;
+mod catching_up;
 mod claims;
 mod guard;
 mod reach;
@@ -40,6 +41,8 @@ use crate::base::race::yield_now;
 pub(crate) struct Views {
     /// How far each of the service's own views has folded.
     own: Arc<[Arc<Watermark>]>,
+    /// True if one of the service's own views is a projection.
+    pub(crate) has_projection: bool,
     /// The views that `Tx::require` covers in the service. They include the views of the other services that it can
     /// query.
     pub(crate) guarded: Arc<GuardedViews>,
@@ -48,7 +51,7 @@ pub(crate) struct Views {
 impl Views {
     /// Creates a `Views` that is only used to wait for `watermarks`. Its `guarded` set is empty.
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
-        Self { own: watermarks.into(), guarded: Arc::default() }
+        Self { own: watermarks.into(), has_projection: false, guarded: Arc::default() }
     }
 
     /// Waits until each view has folded up to `offset` or is quarantined (stopped for good after a failure).
@@ -59,6 +62,7 @@ impl Views {
     }
 
     /// True if all views have folded up to `offset`. With a quarantined view, this may never become true.
+    #[inline]
     pub(crate) fn are_at(&self, offset: Offset) -> bool {
         self.own.iter().all(|folded| folded.get() >= offset)
     }

@@ -51,6 +51,8 @@ pub struct Events {
     scope: TenantScope,
     /// True if the tags are those of an operator, to which the rule of shards does not apply.
     has_operators_tags: bool,
+    /// True if a page does not wait for the acknowledged events.
+    is_local: bool,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -79,6 +81,7 @@ impl Events {
             is_back: false,
             scope,
             has_operators_tags: false,
+            is_local: false,
         }
     }
 
@@ -158,6 +161,13 @@ impl Events {
         self
     }
 
+    /// Reads only what this node has applied, which needs no quorum. By default, a page has the level of the query
+    /// that reads it, and elsewhere sees each acknowledged event.
+    pub fn local(mut self) -> Self {
+        self.is_local = true;
+        self
+    }
+
     /// The newest events first.
     pub fn backwards(mut self) -> Self {
         self.is_back = true;
@@ -199,8 +209,9 @@ impl Events {
     /// ```
     ///
     /// # Errors
-    /// When the history cannot be read, or a cursor belongs to another incarnation of the journal. A backward
-    /// read also fails if this node has not applied its starting point yet, and cannot catch up with a leader.
+    /// When the history cannot be read, or a cursor belongs to another incarnation of the journal. When this
+    /// node cannot catch up with a leader. A [local](Self::local) read needs that only to go backwards from a point
+    /// that this node has not applied yet.
     pub fn page(&self, limit: usize) -> BoxFuture<'_, Result<EventPage, Fault>> {
         Box::pin(self.read_page(limit))
     }
@@ -210,7 +221,9 @@ impl Events {
     /// A slow reader reads from disk, and nothing is buffered for it. A read that goes
     /// [backwards](Self::backwards), or is limited by [`before`](Self::before), ends at its bound. Events that are
     /// forgotten before they are read are skipped, and the node logs and counts such a miss.
-    pub fn live(self) -> LiveEvents {
+    pub fn live(mut self) -> LiveEvents {
+        // A forward read gets the events that this node lacks now once they arrive.
+        self.is_local |= !self.is_back;
         LiveEvents::new(self)
     }
 

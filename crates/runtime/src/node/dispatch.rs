@@ -1,7 +1,7 @@
 //! Passes a command or a query from its caller to its handler.
 //!
 //! Before a handler starts, the node checks that it still accepts calls. A read first waits until this node is as
-//! current as the caller demands: a caller that has seen position 42 gets no answer from a view at position 40.
+//! current as the caller demands: by default, it and the views of the handler must have each acknowledged write.
 
 use std::any::{Any, TypeId};
 use std::pin::Pin;
@@ -13,8 +13,9 @@ use catga_host::timeout;
 
 use super::NodeInner;
 use super::call::future::CallFuture;
-use crate::applications::{self, shards};
+use crate::applications::{self, is_command, shards};
 use crate::base::context::{check_incarnation, not_reached};
+use crate::base::reads::{Reads, naming_local};
 
 impl NodeInner {
     /// Starts the handler of `message` and polls it once. If the handler is still pending, `slot` holds its future.
@@ -52,6 +53,31 @@ impl NodeInner {
         }
     }
 
+    /// Returns the reads of the handler of `message_type` if it can start at once. Otherwise the query must go through
+    /// [`read`](Self::read), which is slower.
+    #[inline]
+    pub(crate) fn reads_without_wait(
+        &self,
+        message_type: TypeId,
+        level: ReadLevel,
+    ) -> Option<Reads> {
+        let context = &*self.context;
+        match level {
+            ReadLevel::Linearizable => {
+                let is_current = context.is_confirmed()
+                    && self.all_views.are_at(context.journal.applied().get());
+                is_current.then(|| Reads::confirmed_on(context))
+            }
+            ReadLevel::Local => {
+                // Another application would answer at the default level, unless `read` passes this one on.
+                let may_be_answered_elsewhere = self.applications.shard.is_some()
+                    || self.applications.imported.contains(&message_type);
+                (!may_be_answered_elsewhere).then_some(Reads::Local)
+            }
+            _ => None,
+        }
+    }
+
     /// Handles a read once this node has reached the position that the caller has seen. A linearizable read also waits
     /// for all acknowledged writes.
     pub(crate) async fn read<M: Request>(
@@ -60,21 +86,32 @@ impl NodeInner {
         mut envelope: Option<Box<Envelope>>,
         level: ReadLevel,
     ) -> Answer<M::Reply, M::Error> {
-        let level = self.local_level(&message, &mut envelope, level);
-        self.wait_for_level(TypeId::of::<M>(), envelope.as_deref(), level).await?;
-        CallFuture::new(self, message, envelope).await
+        let own_level = self.own_level(&message, &mut envelope, level);
+        if let Some(own_level) = own_level {
+            self.wait_for_level(TypeId::of::<M>(), envelope.as_deref(), own_level).await?;
+        }
+
+        let reads = match own_level {
+            _ if is_command::<M>() => Reads::current(&self.context),
+            _ if level == ReadLevel::Local => Reads::Local,
+            Some(ReadLevel::Linearizable) => Reads::confirmed_on(&self.context),
+            Some(_) => Reads::Session,
+            // Only the layers of the query run here, and this node has waited for nothing.
+            None => Reads::current(&self.context),
+        };
+        reads.scope(CallFuture::new(self, message, envelope)).await
     }
 
     /// Returns the read level that this node itself must reach, if the caller asks for `level`.
     ///
-    /// If another application or another shard answers the query, this node has nothing to wait for. The level is then
-    /// passed on in `envelope`, so that the answering application waits instead.
-    fn local_level(
+    /// If another application or another shard answers the query, there is none. The level is then passed on in
+    /// `envelope`, so that the answering application waits instead.
+    fn own_level(
         &self,
         message: &dyn Any,
         envelope: &mut Option<Box<Envelope>>,
         level: ReadLevel,
-    ) -> ReadLevel {
+    ) -> Option<ReadLevel> {
         let own_shard = self.applications.shard.as_ref();
         let is_answered_elsewhere = self.applications.imported.contains(&(*message).type_id())
             || own_shard.is_some_and(|own_shard| {
@@ -82,7 +119,8 @@ impl NodeInner {
                 own_shard.passes_on(message, asked_shard)
             });
         if is_answered_elsewhere {
-            return applications::pass_level(envelope.get_or_insert_default(), level);
+            applications::pass_level(envelope.get_or_insert_default(), level);
+            return None;
         }
 
         // The position that the caller has seen may belong to another shard's journal. If so, or if the caller is a
@@ -90,9 +128,9 @@ impl NodeInner {
         if own_shard.is_some()
             && let Some(envelope) = envelope
         {
-            return shards::read_level(envelope, level, self.context.journal.incarnation());
+            return Some(shards::read_level(envelope, level, self.context.journal.incarnation()));
         }
-        level
+        Some(level)
     }
 
     /// Waits until this node is current enough for the call. That concerns the journal, and each view that the handler
@@ -112,12 +150,18 @@ impl NodeInner {
             .unwrap_or(self.context.limits.deadline)
             .min(self.context.limits.deadline);
 
-        let mut wanted = call_context.and_then(|context| context.after);
-        if let Some(seen) = wanted {
+        let seen = call_context.and_then(|context| context.after);
+        if let Some(seen) = seen {
             check_incarnation(&*self.context.journal, seen)?;
         }
+        let mut wanted = seen;
         if level == ReadLevel::Linearizable {
-            let head = self.context.confirmed_head(limit).await?;
+            // A stopped node would ask for a leader in vain.
+            self.context.lifecycle.check_call()?;
+            if !self.context.is_confirmed() {
+                Box::pin(self.context.confirm_read(limit)).await?;
+            }
+            let head = self.context.position(self.context.journal.applied().get());
             wanted = Some(wanted.map_or(head, |seen| seen.max(head)));
         }
 
@@ -129,9 +173,12 @@ impl NodeInner {
                     views.reach(position.offset).await;
                 }
             };
-            timeout(&*self.context.host, limit.min(self.context.limits.visible_wait), reached)
-                .await
-                .map_err(|_| not_reached(&format!("position {position}")))?;
+            let limit = limit.min(self.context.limits.visible_wait);
+            if timeout(&*self.context.host, limit, reached).await.is_err() {
+                let fault = not_reached(&format!("position {position}"));
+                // A local read would wait for the caller's position too.
+                return Err(if seen.is_some() { fault } else { naming_local(fault) });
+            }
         }
         Ok(())
     }

@@ -34,7 +34,7 @@ use crate::{
 const CONCURRENT_PEOPLE_MAX: usize = 16;
 
 impl Node {
-    /// Selects all events that this node has applied. Filter them, then read them in pages or live.
+    /// Selects all recorded events. Filter them, then read them in pages or live.
     ///
     /// ```
     /// # use catga_core::{Event, Fault, Stream};

@@ -9,9 +9,7 @@ use std::any::TypeId;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::{
-    Aggregate, Fault, HandlerScope, Index, Offset, StreamKey, StreamName, ViewSet, read_state,
-};
+use catga_core::{Aggregate, Fault, Index, Offset, StreamKey, StreamName, ViewSet, read_state};
 use catga_journal::Watermark;
 
 pub use self::list::List;
@@ -27,7 +25,7 @@ use crate::history::events::caller_has_tx;
 ///
 /// A service gets it from [`Wiring::states`](crate::Wiring::states), and other code from
 /// [`Node::states`](crate::Node::states). In a query, each read has the level of that query. In a handler with a `Tx`, it
-/// sees all that this node has applied. Anywhere else it is linearizable, as in an authenticator.
+/// sees all that this node has applied. Anywhere else, as in an authenticator, it sees each acknowledged write.
 ///
 /// ```
 /// # use catga::prelude::*;
@@ -193,10 +191,8 @@ impl StateSource {
         let scope = self.scope.clone().unwrap_or_else(TenantScope::current);
         node.check_tenant(scope.tenant())?;
 
+        node.before_read().await?;
         let has_tx = caller_has_tx();
-        if node.peers.is_some() && !has_tx && !HandlerScope::is_query() {
-            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
-        }
         Ok(Caller { scope, needs_guard: !self.is_unguarded && has_tx })
     }
 }

@@ -76,7 +76,7 @@ use catga_host::{Host, timeout};
 use catga_journal::Journal;
 
 pub(crate) use self::copies::TableFile;
-pub(crate) use self::demand::DeferredReader;
+pub(crate) use self::demand::TableReader;
 pub(crate) use self::opening::open;
 pub(crate) use self::operators::TableAdmin;
 pub(crate) use self::projector::TableProjector;

@@ -8,15 +8,13 @@
 
 mod body;
 
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, CallSite, Context, DomainError, EncodedRejection, Envelope, Fault, FaultCode, Format,
-    HandlerScope, Offset, Outcome, Position, ReadLevel, Request,
+    Offset, Outcome, Position, ReadLevel, Request,
 };
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
@@ -256,18 +254,12 @@ fn dispatch<'a, M: Request>(
         let answer = if const { is_command::<M>() } {
             CallFuture::new(node, message, envelope).await
         } else if is_limited {
-            as_query(limited::run(node, message, envelope, level)).await
+            limited::run(node, message, envelope, level).await
         } else {
-            as_query(node.read(message, envelope, level)).await
+            node.read(message, envelope, level).await
         };
         (encode_answer::<M>(answer), report.get().and_then(|report| report.position))
     })
-}
-
-/// Lets the reads of `query` keep its read level.
-async fn as_query<T>(query: impl Future<Output = T>) -> T {
-    let mut query = pin!(query);
-    poll_fn(|cx| HandlerScope::poll_query(|| query.as_mut().poll(cx))).await
 }
 
 fn encode_answer<M: Request>(answer: Answer<M::Reply, M::Error>) -> Said {

@@ -55,14 +55,12 @@ pub(crate) const fn is_command<M: Request>() -> bool {
     matches!(M::Kind::WORD.as_bytes(), b"command")
 }
 
-/// Stores the read `level` of an imported query in its `envelope`, from where it is sent to the callee. Returns the
-/// level that this node itself must reach.
-pub(crate) fn pass_level(envelope: &mut Envelope, level: ReadLevel) -> ReadLevel {
+/// Stores the read `level` of an imported query in its `envelope`, from where it is sent to the callee.
+pub(crate) fn pass_level(envelope: &mut Envelope, level: ReadLevel) {
     // `after` asks for a read that includes everything up to a position in this journal, which means nothing to the
     // callee. Replace it by a linearizable read, the only level that is sure to include all that the caller has seen.
     let had_position = envelope.context.after.take().is_some();
     envelope.level = if had_position { ReadLevel::Linearizable } else { level };
-    ReadLevel::Local
 }
 
 impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
@@ -80,7 +78,8 @@ impl<M: Request, E: Layer> Dispatch<M> for ImportDispatch<E> {
                 .as_ref()
                 .map(|metrics| (metrics, ObservedCall::begin(metrics, node, &mut envelope)));
             let context = envelope.as_ref().map_or(&NO_CONTEXT, |envelope| &envelope.context);
-            let level = envelope.as_ref().map_or(ReadLevel::Local, |envelope| envelope.level);
+            let level =
+                envelope.as_ref().map_or(ReadLevel::Linearizable, |envelope| envelope.level);
 
             let mut report = None;
             let call =

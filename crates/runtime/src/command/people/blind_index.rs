@@ -107,6 +107,7 @@ impl BlindIndex {
         running.commands().streams.admit_hashed(self.name, &value)?;
         running.commands().indexes.admit(IndexName::from(self).for_value(value)).await?;
 
+        running.commands().node.before_read().await?;
         let keys = &running.commands().people;
         let cipher = Arc::clone(keys.person_cipher()?);
         let RecordedPerson::Known { key, .. } = keys.recorded_person(&id).await? else {

@@ -33,6 +33,8 @@ pub(crate) struct ViewReach {
     services: Vec<BuiltService>,
     /// The views of the service under construction.
     own: Vec<Arc<Watermark>>,
+    /// True if one of those is a projection.
+    pub(crate) has_projection: bool,
     /// The messages that the service under construction can send.
     asks: Vec<TypeId>,
     /// True if the service under construction can send any message.
@@ -110,7 +112,7 @@ impl ViewReach {
 
         let guarded = Arc::new(GuardedViews { covered: covered.into(), all: self.all.clone() });
         self.services.push(BuiltService { guarded: guarded.clone(), asks: take(&mut self.asks) });
-        Views { own: own.into(), guarded }
+        Views { own: own.into(), has_projection: take(&mut self.has_projection), guarded }
     }
 
     /// Extends the guard of each service by the views of the services that it can ask, once all services are built.

@@ -49,6 +49,11 @@ impl Events {
             // returns to the events that this node lacks now.
             Box::pin(node.confirmed_head(node.limits.deadline)).await?;
             range = self.range()?;
+        } else if !self.is_local
+            && self.before.is_none_or(|before| before.offset_upto() > range.upto)
+        {
+            node.before_read().await?;
+            range = self.range()?;
         }
         let started_at = node.host.now();
         if !self.selection.tags.is_empty() {

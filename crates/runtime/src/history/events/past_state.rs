@@ -84,7 +84,7 @@ pub enum At {
     Position(Position),
     /// Before the first event that is later than this time.
     Time(Timestamp),
-    /// After all events that this node has applied.
+    /// After the newest event.
     Latest,
 }
 
@@ -214,6 +214,10 @@ impl StreamHistory {
             self.report_unguarded();
         }
 
+        // No later write changes the state at a position that this node has applied.
+        if !matches!(at, At::Position(position) if position.offset <= journal.applied().get()) {
+            node.before_read().await?;
+        }
         let applied = journal.applied().get();
         if let At::Position(position) = at {
             check_incarnation(journal, position)?;

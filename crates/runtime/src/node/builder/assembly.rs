@@ -5,8 +5,10 @@
 //! configuration error stops nothing here: it is added to `wiring.faults`, so that the start can report all errors.
 //!
 //! - [`registrar`] adds the handlers and subscribers of one service.
+//! - [`current_views`] delays a command without a `Tx` until the projections of its service are current.
 //! - [`timed_dispatch`] lets the profiler time the handlers that take no `Tx`.
 
+mod current_views;
 mod registrar;
 mod timed_dispatch;
 
@@ -75,6 +77,9 @@ pub(crate) struct Assembly {
     /// The handler of each message type. Until the journal is open, it has only the plain handlers, that is, those that
     /// take no `Tx` and are not sagas.
     pub(crate) registry: Registry,
+    /// Makes each command without a `Tx` wait for the projections of its service, if they may lag on this node.
+    pub(crate) projection_readers: Vec<WrapHandler>,
+    pub(crate) service_count: usize,
     /// Registers the handlers that take a `Tx`, once the journal is open.
     pub(crate) durable: Vec<RegisterDurable>,
     /// Registers the sagas and all else that needs the scheduler, once the scheduler exists.
@@ -115,6 +120,9 @@ type RegisterDurable = Box<
         + Send,
 >;
 
+/// Replaces a registered handler by one that wraps it.
+type WrapHandler = Box<dyn FnOnce(&mut Registry) + Send>;
+
 /// Registers a saga, a remote command or an imported message. All three need the scheduler.
 type RegisterSaga = Box<dyn FnOnce(&mut Registry, &Jobs, &Metrics) + Send>;
 
@@ -145,6 +153,7 @@ impl Assembly {
         edge_layers: Arc<E>,
         handler_layers: Arc<H>,
     ) {
+        self.service_count += 1;
         let made = make(&mut self.wiring);
         self.wiring.dependencies.check(&mut self.wiring.faults);
         // Take the views that the constructor has asked for, even if it has failed. Otherwise they would count as views

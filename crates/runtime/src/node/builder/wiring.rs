@@ -27,7 +27,7 @@ use crate::outside::Dependencies;
 use crate::views::indexes::{Indexer, Indexers};
 use crate::views::projections::Projector;
 use crate::views::states::DeclaredStates;
-use crate::views::tables::{DeferredReader, TableState};
+use crate::views::tables::{TableReader, TableState};
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault, States};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
@@ -172,6 +172,7 @@ impl Wiring {
     /// A command of the service runs once the view holds everything that was committed before the command. The command
     /// is answered once the view also holds the events of that command.
     pub fn projection<P: Projection>(&mut self) -> View<P> {
+        self.views.has_projection = true;
         // Later requests for `P` share the view that the first request has created.
         if let Some((cell, folded)) =
             self.shared_views.get::<P, (Arc<ViewCell<P>>, Arc<Watermark>)>()
@@ -207,7 +208,8 @@ impl Wiring {
         let table = self.shared_table::<T>();
         table.demand.make_eager();
         let set = self.add_table::<T>(&table, &table.folded);
-        Table::over(table).noted_as(set)
+        let reader = TableReader { table, node: self.running.clone(), is_deferred: false };
+        Table::over(Arc::new(reader)).noted_as(set)
     }
 
     /// Returns the table `T` as a deferred table: commands do not wait for it, and its SQL queries wait instead. Use
@@ -223,7 +225,8 @@ impl Wiring {
         let always_current = Arc::new(Watermark::new(Offset(u64::MAX)));
         let set = self.add_table::<T>(&table, &always_current);
         self.views.add_deferred_table();
-        Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(set)
+        let reader = TableReader { table, node: self.running.clone(), is_deferred: true };
+        Table::over(Arc::new(reader)).noted_as(set)
     }
 
     /// Returns the state of the table `T`, which all services share. The first call creates it.

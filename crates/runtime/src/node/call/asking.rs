@@ -1,20 +1,27 @@
 //! The call that `node.ask(…)` returns: a query with its read level.
 
+use std::any::TypeId;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, HandlerScope, Query, ReadLevel};
+use catga_core::{Answer, Context, Query, ReadLevel};
 
 use crate::CallOptions;
+use crate::base::reads::Reads;
 use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
+use crate::node::call::limited::is_limited;
 
 pin_project_lite::pin_project! {
     /// A query that is not sent yet: set [options](CallOptions) and await it for the answer.
     #[must_use = "a query that is not awaited is not asked"]
     pub struct Asking<'a, M: Query> {
-        // The read level. If the query has to wait before it runs, the first poll takes the level and leaves `None`.
+        // Taken at the first poll.
         level: Option<ReadLevel>,
+        // False if neither the query nor its caller has named the level.
+        is_level_named: bool,
+        // Set at the first poll, if the handler can start without a wait.
+        reads: Option<Reads>,
         #[pin]
         call: CallFuture<'a, M>,
     }
@@ -23,7 +30,12 @@ pin_project_lite::pin_project! {
 impl<'a, M: Query> Asking<'a, M> {
     #[inline]
     pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
-        Self { level: Some(M::LEVEL), call: CallFuture::new(node, message, None) }
+        Self {
+            level: Some(M::LEVEL),
+            is_level_named: M::NAMES_LEVEL,
+            reads: None,
+            call: CallFuture::new(node, message, None),
+        }
     }
 
     /// A query that the shard with this `number` must answer.
@@ -33,9 +45,10 @@ impl<'a, M: Query> Asking<'a, M> {
         asking
     }
 
-    /// Overrides the read level of the query.
+    /// Overrides the read level of the query. By default, it sees each acknowledged write.
     pub fn level(mut self, level: ReadLevel) -> Self {
         self.level = Some(level);
+        self.is_level_named = true;
         self
     }
 }
@@ -57,7 +70,21 @@ impl<M: Query> Future for Asking<'_, M> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        HandlerScope::poll_query(|| this.call.poll_at(cx, this.level))
+        if let Some(mut level) = *this.level {
+            let node = this.call.node();
+            // A local read must be answered without a quorum, also if it consists of several queries.
+            if !*this.is_level_named && Reads::current(&node.context) == Reads::Local {
+                level = ReadLevel::Local;
+            }
+            if !this.call.context().is_some_and(is_limited) {
+                *this.reads = node.reads_without_wait(TypeId::of::<M>(), level);
+            }
+            *this.level = this.reads.is_none().then_some(level);
+        }
+        match *this.reads {
+            Some(reads) => reads.enter(|| this.call.poll(cx)),
+            None => this.call.poll_waiting(cx, this.level),
+        }
     }
 }
 

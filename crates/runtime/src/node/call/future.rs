@@ -44,6 +44,11 @@ impl<'a, M: Request> CallFuture<'a, M> {
     }
 
     #[inline]
+    pub(super) fn node(&self) -> &'a NodeInner {
+        self.node
+    }
+
+    #[inline]
     pub(crate) fn context(&self) -> Option<&Context> {
         self.envelope.as_ref().map(|envelope| &envelope.context)
     }
@@ -59,26 +64,13 @@ impl<'a, M: Request> CallFuture<'a, M> {
         envelope.is_complete = true;
     }
 
-    /// Polls a query, whose handler may run once this node has reached the read `level`.
-    ///
-    /// If the query must wait, this sets `level` to `None`, so that later polls go directly to the slot. The slot then
-    /// holds [`limited::run`], which awaits an inner `CallFuture` after the wait. Only the inner future goes through
-    /// `Future::poll`, so the bookkeeping there happens once per call.
-    #[inline]
-    pub(crate) fn poll_at(
-        self: Pin<&mut Self>,
-        cx: &mut task::Context<'_>,
-        level: &mut Option<ReadLevel>,
-    ) -> Poll<Answer<M::Reply, M::Error>> {
-        if matches!(level, Some(ReadLevel::Local)) && !self.context().is_some_and(is_limited) {
-            return self.poll(cx);
-        }
-        self.poll_waiting(cx, level)
-    }
-
     /// Polls a call that waits for its `level` first.
+    ///
+    /// This sets `level` to `None`, so that later polls go directly to the slot. The slot then holds [`limited::run`],
+    /// which awaits an inner `CallFuture` after the wait. Only the inner future goes through `Future::poll`, so the
+    /// bookkeeping there happens once per call.
     #[inline]
-    fn poll_waiting(
+    pub(super) fn poll_waiting(
         self: Pin<&mut Self>,
         cx: &mut task::Context<'_>,
         level: &mut Option<ReadLevel>,

@@ -55,6 +55,7 @@ impl Assembly {
         tasks.push(context.host.spawn("leases", Box::pin(leases.clone().run())));
         tracing::info!(node = %context.name, log = context.journal.guarantees().log, "started");
 
+        let all_views = self.wiring.all_views();
         let node = Arc::new(NodeInner {
             context,
             backups: BackupMaker::new(commands.clone(), metrics.clone(), view_copies.clone()),
@@ -64,6 +65,7 @@ impl Assembly {
             registry: self.registry,
             remote_handlers,
             views: self.views,
+            all_views,
             commands,
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
@@ -126,7 +128,15 @@ impl Assembly {
         metrics: &Metrics,
         remote_handlers: &mut RemoteHandlers,
     ) -> Jobs {
+        // A command is answered once the views of its service have it. So the only service of a single node has nothing
+        // to wait for.
+        let views_may_lag = commands.node.peers.is_some() || self.service_count > 1;
         let registry = &mut self.registry;
+        if views_may_lag {
+            for wrap in take(&mut self.projection_readers) {
+                wrap(registry);
+            }
+        }
         for register in take(&mut self.ephemeral) {
             register(registry, &commands.node);
         }

@@ -143,7 +143,7 @@ impl Attempts {
                 None => {
                     let function = function.as_deref_mut().expect("a call has a function");
                     run.saga.set_cause_of_calls(journal, function);
-                    views = lagging_views(scheduler, &run.saga);
+                    views = lagging_views(scheduler, &run.saga, step);
                     let request_id = function.open[&step].id;
                     let failed_attempts = run.saga.failures.attempts(step);
                     if failed_attempts > 0 {

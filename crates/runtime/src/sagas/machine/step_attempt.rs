@@ -19,6 +19,9 @@ use crate::sagas::records::instance::Instance;
 use crate::scheduler::Scheduler;
 use crate::scheduler::time::Time;
 
+/// The pause before a node without a quorum asks for a leader again.
+const LEADER_WAIT: Duration = Duration::from_millis(100);
+
 /// A running attempt at a step or at its compensation.
 pub(super) struct StepAttempt {
     /// When the attempt times out. `None` if the step has its own time limit (`.within(…)`), which applies instead.
@@ -100,10 +103,26 @@ impl StepAttempt {
 pub(super) fn lagging_views(
     scheduler: &Scheduler,
     saga: &Instance,
+    step: u32,
 ) -> Option<BoxFuture<'static, ()>> {
     let applied = scheduler.node.journal.applied().get();
     let entry = scheduler.catalog.get(&saga.history.began.input.name).ok()?;
     match &entry.handler {
+        // The first attempt follows the commit of its plan, and so each earlier write. A retry must ask the leader.
+        Handler::Saga(handler)
+            if handler.views.has_projection
+                && scheduler.node.peers.is_some()
+                && saga.failures.attempts(step) > 0 =>
+        {
+            let views = handler.views.clone();
+            let node = scheduler.node.clone();
+            Some(Box::pin(async move {
+                while node.linearizable_head().await.is_err() {
+                    node.host.sleep(LEADER_WAIT).await;
+                }
+                views.reach(node.journal.applied().get()).await;
+            }))
+        }
         Handler::Saga(handler) if !handler.views.are_at(applied) => {
             let views = handler.views.clone();
             Some(Box::pin(async move { views.reach(applied).await }))

@@ -14,6 +14,7 @@ use catga_core::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, ViewSet}
 use super::author::DeliveryAuthor;
 use super::owner::Owner;
 use super::target::{DeliveryError, DeliveryTarget};
+use crate::base::reads::Reads;
 use crate::base::work_error::WorkError;
 use crate::command::commit::Writes;
 use crate::command::effect::{self, Draft, HandlerRun};
@@ -72,7 +73,15 @@ pub(crate) async fn handle(
     if target.records() {
         return handle_with_tx(owner, target, event, attempt, rerun).await;
     }
-    let delivery = target.deliver(event, owner.origin(event), attempt, None);
+    let mut reads = Reads::Unconfirmed;
+    if subscription.views.must_catch_up(&commands.node) {
+        reads = Box::pin(subscription.views.catch_up(&commands.node)).await.map_err(|fault| {
+            // Postponed, since the next event would wait for the same leader and views.
+            let error = WorkError::from(fault);
+            DeliveryError::Postponed { wait: work.failed(&error), error, has_called: false }
+        })?;
+    }
+    let delivery = reads.scope(target.deliver(event, owner.origin(event), attempt, None));
     subscription.attempt(commands, work, event, attempt, delivery).await?;
     Ok(None)
 }
@@ -106,6 +115,8 @@ async fn handle_with_tx(
         .with_id_check(id_check);
 
     let delivery = target.deliver(event, origin, attempt, Some(&mut tx));
+    // The conditions of the commit cover its reads.
+    let delivery = Reads::confirmed_on(&commands.node).scope(delivery);
     let delivery = subscription.attempt(commands, work, event, attempt, delivery);
     // In a call of its own, so that `tx.for_tenant` has a current call to change.
     let current =

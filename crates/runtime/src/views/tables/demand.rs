@@ -34,10 +34,12 @@ pub(crate) struct Demand {
     working: Watermark,
 }
 
-/// Reads a deferred table. Each query first waits until the table has folded all effects that the node has applied.
-pub(crate) struct DeferredReader {
+/// Reads a table. A query first waits for the rows that it must see, unless the call that runs it has done so.
+pub(crate) struct TableReader {
     pub(crate) table: Arc<TableState>,
     pub(crate) node: Late<dyn Running>,
+    /// True if no call of the service waits for the table.
+    pub(crate) is_deferred: bool,
 }
 
 impl Demand {
@@ -91,14 +93,16 @@ impl Demand {
     }
 }
 
-impl ReadTable for DeferredReader {
+impl ReadTable for TableReader {
     fn query(&self, query: TableQuery) -> TableFuture<'_, Result<RowSet, Fault>> {
         Box::pin(async move {
             let table = &self.table;
             let node = self.node.get()?.commands().node.clone();
+            node.before_read().await?;
+            let must_wait = self.is_deferred || !node.has_read_level();
             // Do not wait for a stopped table, which cannot catch up. A query on a stopped table gets this far only if
             // its caller has used `even_if_stopped`.
-            if table.stopped().is_none() {
+            if must_wait && table.stopped().is_none() {
                 let catch_up = table.demand.catch_up(&table.folded, node.journal.applied().get());
                 let outcome = timeout(&*node.host, node.limits.deadline, catch_up).await;
                 let has_caught_up = outcome.unwrap_or(false);
@@ -120,4 +124,4 @@ impl ReadTable for DeferredReader {
     }
 }
 
-catga_host::debug_fields!(DeferredReader { table, .. });
+catga_host::debug_fields!(TableReader { table, .. });

@@ -18,6 +18,7 @@ use catga_core::{
 };
 
 use super::Assembly;
+use super::current_views::WithCurrentViews;
 use super::timed_dispatch::TimedDispatch;
 use crate::StartFault;
 use crate::applications::is_command;
@@ -110,7 +111,22 @@ impl<S: Service, E: Layer, H: Layer> Registrar<S> for ServiceRegistrar<'_, S, E,
             let handler = PlainDispatch::new(self.service.clone(), self.handler_layers.clone());
             let handler = TimedDispatch { handler, profiler: self.assembly.profiler.clone() };
             self.assembly.wiring.name_collisions.ambiguous.add_command::<M>();
+            let handler = WithCurrentViews::<M> {
+                handler: Box::new(handler),
+                views: self.views.clone(),
+                node: self.assembly.wiring.running.clone(),
+            };
             self.assembly.catalog.add_plain::<M>(handler, self.views.clone());
+
+            if self.views.has_projection {
+                let views = self.views.clone();
+                let node = self.assembly.wiring.running.clone();
+                self.assembly.projection_readers.push(Box::new(move |registry| {
+                    if let Some(handler) = registry.remove::<M>() {
+                        registry.insert::<M>(WithCurrentViews { handler, views, node });
+                    }
+                }));
+            }
         }
     }
 

@@ -1,0 +1,156 @@
+//! Makes a read see each acknowledged write, and lets the reads within one call share that wait.
+//!
+//! In a cluster, a node may lack writes that another node has acknowledged. So a read first asks the leader for the head
+//! of the journal, and waits until this node has applied it. A query does that once, and [`Reads`] tells the reads of
+//! its handler that they need not do it again.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use catga_core::{CallSite, Fault, FaultCode, FaultReason};
+use catga_host::timeout;
+
+use crate::base::context::{NodeContext, no_confirmed_head};
+
+/// How long a read keeps asking for a leader. An election takes about half of that.
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
+
+thread_local! {
+    static CURRENT: Cell<Reads> = const { Cell::new(Reads::Unconfirmed) };
+}
+
+/// Runs `reads` at the level [`Local`](catga_core::ReadLevel::Local): they need no quorum, and may miss acknowledged
+/// writes.
+///
+/// It applies to [`States`](crate::States), tables, the history and each query that names no level. It has no effect
+/// in a handler with a `Tx`, or on a task that `reads` spawns.
+///
+/// ```
+/// # use catga::{Aggregate, Fault, States};
+/// # async fn example<Price: Aggregate>(prices: States<Price>) -> Result<(), Fault> {
+/// let price = catga::read_locally(prices.get("tea")).await?;
+/// # Ok(())
+/// # }
+/// ```
+pub fn read_locally<F: Future>(reads: F) -> impl Future<Output = F::Output> {
+    Reads::Local.scope(reads)
+}
+
+/// What the call that this thread polls has decided about its reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reads {
+    /// Nothing, so each read waits for itself.
+    Unconfirmed,
+    /// The node with this address has all writes that were acknowledged before the call began. The address matters in
+    /// a process with several nodes.
+    Confirmed(usize),
+    /// The call has waited for its caller's position. A nested query does not know that position, and so keeps its own
+    /// level.
+    Session,
+    /// The reads may be stale.
+    Local,
+}
+
+impl Reads {
+    #[inline]
+    pub(crate) fn confirmed_on(node: &NodeContext) -> Self {
+        Self::Confirmed(std::ptr::from_ref(node).addr())
+    }
+
+    /// The reads of the future that this thread polls.
+    #[inline]
+    pub(crate) fn current(node: &NodeContext) -> Self {
+        // A quorum confirms the leader before a command with a `Tx` is answered.
+        if CallSite::current() == CallSite::Transaction {
+            return Self::confirmed_on(node);
+        }
+        CURRENT.get()
+    }
+
+    /// Makes these reads current while `work` runs.
+    #[inline]
+    pub(crate) fn enter<T>(self, work: impl FnOnce() -> T) -> T {
+        let _outer = OuterReads(CURRENT.replace(self));
+        work()
+    }
+
+    /// Makes these reads current while `future` is polled.
+    pub(crate) fn scope<F: Future>(self, future: F) -> ReadsScope<F> {
+        ReadsScope { reads: self, future }
+    }
+}
+
+/// Restores the reads of the outer call, also after a panic.
+struct OuterReads(Reads);
+
+impl Drop for OuterReads {
+    #[inline]
+    fn drop(&mut self) {
+        CURRENT.set(self.0);
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// The future of [`Reads::scope`].
+    pub(crate) struct ReadsScope<F> {
+        reads: Reads,
+        #[pin]
+        future: F,
+    }
+}
+
+impl<F: Future> Future for ReadsScope<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        let reads = *this.reads;
+        reads.enter(|| this.future.poll(cx))
+    }
+}
+
+impl NodeContext {
+    /// True if this node is known to have applied each write that the current call must see.
+    #[inline]
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.peers.is_none() || Reads::current(self) == Reads::confirmed_on(self)
+    }
+
+    /// True if the current call has waited for a read level on this node, or has chosen to wait for none.
+    pub(crate) fn has_read_level(&self) -> bool {
+        let reads = Reads::current(self);
+        matches!(reads, Reads::Local | Reads::Session) || reads == Reads::confirmed_on(self)
+    }
+
+    /// Precedes a read that has no level of its own, such as one of `States`. Outside of a query and a `Tx`, it waits
+    /// as a query does by default.
+    pub(crate) async fn before_read(&self) -> Result<(), Fault> {
+        if self.peers.is_none() || self.has_read_level() {
+            return Ok(());
+        }
+        Box::pin(self.confirm_read(self.limits.deadline)).await
+    }
+
+    /// Waits for at most `limit` until this node has applied each acknowledged write.
+    pub(crate) async fn confirm_read(&self, limit: Duration) -> Result<(), Fault> {
+        let last_try = self.host.now().saturating_add(ELECTION_WAIT);
+        let head = timeout(&*self.host, limit, self.head_of_any_leader(last_try)).await;
+        head.unwrap_or_else(|_| Err(no_confirmed_head())).map(drop).map_err(naming_local)
+    }
+}
+
+/// Adds the way out to the fault of a read that could not catch up.
+#[cold]
+pub(crate) fn naming_local(fault: Fault) -> Fault {
+    if !matches!(fault.code(), FaultCode::LogUnavailable | FaultCode::PositionNotReached) {
+        return fault;
+    }
+    let message = format!(
+        "{}. A read at the level `local` does not wait, but may be stale: send `Catga-Read: local`, give the query \
+         `level = Local`, or use `catga::read_locally`",
+        fault.message()
+    );
+    Fault::new(fault.code(), message).with_reason(FaultReason::NotCurrent)
+}

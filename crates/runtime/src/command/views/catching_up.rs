@@ -1,0 +1,36 @@
+//! Lets code without a `Tx` see each acknowledged write in a projection.
+//!
+//! `View::read` cannot wait. So if a service has a projection, the node waits before it runs the service's code.
+
+use catga_core::Fault;
+use catga_host::timeout;
+
+use super::Views;
+use crate::base::context::{NodeContext, not_reached};
+use crate::base::reads::Reads;
+
+impl Views {
+    /// True if code of the service must [`catch_up`](Self::catch_up) before it runs.
+    pub(crate) fn must_catch_up(&self, node: &NodeContext) -> bool {
+        if !self.has_projection || Reads::current(node) == Reads::Local {
+            return false;
+        }
+        !node.is_confirmed() || !self.are_at(node.journal.applied().get())
+    }
+
+    /// Waits until the views have each acknowledged write. Returns the reads of the code that runs next.
+    pub(crate) async fn catch_up(&self, node: &NodeContext) -> Result<Reads, Fault> {
+        if !node.is_confirmed() {
+            node.confirmed_head(node.limits.deadline).await?;
+        }
+        self.reach_applied(node).await?;
+        Ok(Reads::confirmed_on(node))
+    }
+
+    /// Waits for at most `limits.visible_wait` until the views have all that `node` has applied now.
+    pub(crate) async fn reach_applied(&self, node: &NodeContext) -> Result<(), Fault> {
+        let applied = node.journal.applied().get();
+        let reached = timeout(&*node.host, node.limits.visible_wait, self.reach(applied)).await;
+        reached.map_err(|_| not_reached(&format!("position {}", node.position(applied))))
+    }
+}
