@@ -158,7 +158,7 @@ async fn audit(
         audit.doubled += (count as u64).saturating_sub(acknowledged);
     }
     for order_id in orders {
-        if node.ask(GetOrder { order_id }).await.is_err() {
+        if node.ask(GetOrder { order_id }).level(ReadLevel::Local).await.is_err() {
             audit.lost += 1;
         }
     }

@@ -98,7 +98,7 @@ impl Count {
 }
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "copies.count", reply = u64)]
+#[query(name = "copies.count", reply = u64, level = Local)]
 struct CountCopies {}
 
 struct Counter(View<Count>);

@@ -23,7 +23,7 @@ struct Sell {
 }
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "sales.wait")]
+#[query(name = "sales.wait", level = Session)]
 struct Wait {}
 
 #[derive(Event, Serialize, Deserialize)]

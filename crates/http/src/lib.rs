@@ -14,7 +14,7 @@
 //! |---|---|---|
 //! | `Idempotency-Key` | commands | makes retries safe: one key is one command; 1 to 255 visible ASCII characters |
 //! | `Catga-Position` | all | a session token from an earlier response: the reply is at least as recent; every response has one |
-//! | `Catga-Read` | queries | `local`, `session` or `linearizable`, in place of the default of the query's type |
+//! | `Catga-Read` | queries | `local`, `session` or `linearizable`, in place of the query's level, which is `linearizable` by default |
 //! | `Prefer: wait=SECONDS` | all | how long the caller waits (RFC 7240), fractions allowed, at most 300; `Preference-Applied` has the value that counts |
 //! | `If-None-Match` | queries | the `ETag` of an earlier reply: 304 if the reply is the same |
 //! | `Prefer: respond-async` | sagas | waits 1 s, unless there is a `wait` |

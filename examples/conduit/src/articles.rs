@@ -46,7 +46,7 @@ struct TextChanges {
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "article.get", reply = ArticleReply, error = Rejection, level = Linearizable)]
+#[query(name = "article.get", reply = ArticleReply, error = Rejection)]
 pub struct GetArticle {
     viewer: Option<Uuid>,
     slug: String,

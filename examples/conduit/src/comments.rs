@@ -21,7 +21,7 @@ struct NewComment {
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "comment.list", reply = Comments, error = Rejection, level = Linearizable)]
+#[query(name = "comment.list", reply = Comments, error = Rejection)]
 pub struct ListComments {
     viewer: Option<Uuid>,
     slug: String,

@@ -7,7 +7,7 @@ use crate::articles::{Article, ArticleView};
 use crate::{Conduit, Rejection};
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "article.list", reply = Articles, error = Rejection, level = Linearizable)]
+#[query(name = "article.list", reply = Articles, error = Rejection)]
 pub struct ListArticles {
     viewer: Option<Uuid>,
     tag: Option<String>,
@@ -33,7 +33,7 @@ pub struct Articles {
 }
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "tag.list", reply = Tags, level = Linearizable)]
+#[query(name = "tag.list", reply = Tags)]
 pub struct ListTags;
 
 #[derive(Serialize, Deserialize, ToSchema)]

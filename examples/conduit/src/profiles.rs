@@ -8,7 +8,7 @@ use crate::users::{Settings, User};
 use crate::{Conduit, Rejection};
 
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "profile.get", reply = ProfileReply, error = Rejection, level = Linearizable)]
+#[query(name = "profile.get", reply = ProfileReply, error = Rejection)]
 pub struct GetProfile {
     viewer: Option<Uuid>,
     username: String,

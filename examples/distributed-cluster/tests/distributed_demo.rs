@@ -95,7 +95,7 @@ async fn the_called_node_processes_a_command_and_all_nodes_receive_its_event() {
     let ship = || Call::post(format!("/orders/{id}/ship"), &json!({}));
     assert_eq!(send(&api, ship()).await.1["status"], "shipped");
     assert_eq!(send(&worker, ship()).await.1["code"], "order.shipped");
-    let read = Call::get(format!("/orders/{id}")).header("catga-read", "linearizable");
+    let read = Call::get(format!("/orders/{id}"));
     assert_eq!(send(&worker, read).await.1["status"], "shipped");
     item["quantity"] = json!(0);
     let (status, problem) = send(&api, create(&item)).await;

@@ -56,10 +56,9 @@ async fn without_a_flag_one_process_serves_the_whole_shop() {
     let order = PlaceOrder { order: 1, sku: "tea".into(), quantity: 2, cents: 900 };
     let placed = send(Call::post("/orders", &order)).await;
     assert!(placed.status.is_success(), "{placed:?}");
-    let read = |path| Call::get(path).header("catga-read", "linearizable");
-    assert_eq!(send(read("/stock/tea")).await.json(), Some(3));
+    assert_eq!(send(Call::get("/stock/tea")).await.json(), Some(3));
     assert_eq!(
-        send(read("/revenue")).await.json().map(|revenue: Revenue| revenue.charged),
+        send(Call::get("/revenue")).await.json().map(|revenue: Revenue| revenue.charged),
         Some(900)
     );
 }

@@ -16,7 +16,7 @@ pub(crate) fn welcome(cluster: &LocalCluster) -> String {
 
   curl -i {host}:{one}/orders -H 'Content-Type: application/json' -H 'Idempotency-Key: a-1' \
        -d '{{"productId": "PROD-001", "quantity": 2, "customerId": "ann"}}'
-  curl {host}:{two}/orders/customer/ann -H 'Catga-Read: linearizable'
+  curl {host}:{two}/orders/customer/ann
   curl {host}:{three}/cluster/status
 
 {callers}"#

@@ -177,8 +177,7 @@ impl Clients {
     async fn audit(&self) -> Result<()> {
         let changes = *self.changes.borrow();
         for (account, change) in changes.into_iter().enumerate() {
-            let read =
-                Call::get(format!("/accounts/{account}")).header("catga-read", "linearizable");
+            let read = Call::get(format!("/accounts/{account}"));
             let found = self.send(account, &read).await?.json();
             let owed = i64::from(FIRST_CENTS) + change;
             ensure!(

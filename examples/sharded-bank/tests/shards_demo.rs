@@ -58,9 +58,8 @@ impl Running {
         }
         for shard in 0..2 {
             let transfer = Call::post("/transfers", &json!({"from": 1, "to": 2, "cents": 30}));
-            let position =
-                self.send(shard, transfer.keyed("t-1")).await.position.expect("a position");
-            let read = Call::get("/accounts/2").header("catga-position", position);
+            self.send(shard, transfer.keyed("t-1")).await;
+            let read = Call::get("/accounts/2");
             assert_eq!(self.send(1 - shard, read).await.json(), Some(130));
             let total = self.send(shard, Call::get("/total")).await.json();
             assert_eq!(total, Some(json!({"cents": 600, "missing": []})));

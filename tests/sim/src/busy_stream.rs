@@ -78,7 +78,7 @@ impl Guard {
 }
 
 #[derive(Query, Clone, Debug, Serialize, Deserialize)]
-#[query(name = "busy.get-guard", reply = Guard)]
+#[query(name = "busy.get-guard", reply = Guard, level = Local)]
 pub(crate) struct GetGuard;
 
 #[derive(Debug)]

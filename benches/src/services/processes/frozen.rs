@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use catga::ReadLevel;
 use catga::prelude::*;
 use harness::{Figures, Goal, Options, Report, Row};
 use rustix::process::Signal;
@@ -96,7 +97,9 @@ async fn call_until(client: Node, end: Instant) -> Vec<Call> {
 async fn call(client: Node, kind: Kind) -> Call {
     let (began, account) = (Instant::now(), fastrand::u64(..));
     let answer = match kind {
-        Kind::Query => client.ask(GetTotals { account }).await.map(|_| None),
+        Kind::Query => {
+            client.ask(GetTotals { account }).level(ReadLevel::Local).await.map(|_| None)
+        }
         Kind::WithTx => client.send(Credit { account, note: String::new() }).await.map(|()| None),
         Kind::WithoutTx => client.send(Notify { account }).await.map(Some),
     };

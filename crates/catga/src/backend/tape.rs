@@ -144,7 +144,7 @@ impl Servers {
     /// [scheduled backups](Builder::backup_every) in a bucket. The setting `journal.cut_log` overrides it.
     ///
     /// The leader trims when the log has reached about 100 MiB. With `checkpoint_in_database`, it trims only behind
-    /// that checkpoint. Except in PostgreSQL, linearizable reads add to the log too: 100 reads a second add 1.6 GB a
+    /// that checkpoint. Except in PostgreSQL, reads that are not `local` add to the log too: 100 reads a second add 1.6 GB a
     /// day to each replica in JetStream.
     #[must_use]
     pub fn cut_log(mut self) -> Self {

@@ -34,8 +34,8 @@ struct Gate {
 
 pub(super) fn guarded(handler: Handler, operation: &BuiltIn, guard: &Arc<Guard>) -> MethodRouter {
     let gate = Gate { guard: guard.clone(), role: operation.role };
-    // An operator must see the history without a quorum. The authenticator runs outside of this layer, so it never
-    // admits a caller by stale state.
+    // An operator must see the history without a quorum, so its routes only try to catch up. The authenticator runs
+    // outside of this layer, so it never admits a caller by stale state.
     let locally = from_fn(|request, next: Next| read_locally(next.run(request)));
     let handler = handler.on(&operation.method).route_layer(locally);
     let handler = match operation.method.is_safe() {

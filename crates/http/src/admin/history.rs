@@ -18,9 +18,11 @@ pub(super) mod states;
 mod views;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::request::Parts;
 use catga_core::{Fault, Offset, Position, StreamName};
+use catga_host::timeout;
 use catga_monitor::CauseTrees;
 use catga_runtime::{Events, HistoryCursor, Node};
 use tokio::sync::Semaphore;
@@ -39,6 +41,9 @@ use crate::schema::built_in::named;
 
 /// The default page size.
 const LIMIT: usize = 100;
+
+/// How long a request waits for the acknowledged events, before it reads what this node has.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
 /// The state of the history routes.
 pub(super) struct HistoryState {
@@ -124,7 +129,14 @@ const EFFECT: BuiltIn = BuiltIn {
 const OWN_EVENTS: BuiltIn =
     BuiltIn { path: "/cluster/history/events", name: "CatgaEvents", ..EVENTS };
 
+/// Lets the next reads see each acknowledged event, if a leader confirms that soon. An operator must also see the
+/// history without a quorum.
+pub(super) async fn try_catch_up(node: &Node) {
+    let _ = timeout(&**node.host(), CATCH_UP_WAIT, Box::pin(node.catch_up())).await;
+}
+
 async fn events(request: &mut AdminRequest) -> Answer {
+    try_catch_up(&request.node).await;
     let mut parameters = Parameters::of(&request.head);
     let mut events = request.node.events().all_tenants();
     if let Some(stream) = stream_in(&request.node, &mut parameters, &request.head).await? {
@@ -150,6 +162,7 @@ async fn stream_in(
 }
 
 async fn stream(request: &mut AdminRequest) -> Answer {
+    try_catch_up(&request.node).await;
     let stream =
         existing_stream(&request.node, &request.param("category"), &request.param("key")).await?;
     let events = request.node.events().all_tenants().stream_named(stream);
@@ -157,6 +170,7 @@ async fn stream(request: &mut AdminRequest) -> Answer {
 }
 
 async fn effect(request: &mut AdminRequest) -> Answer {
+    try_catch_up(&request.node).await;
     Parameters::of(&request.head).finish()?;
     let place = parameters::cursor(&request.param("position"))
         .map_err(|why| Rejection::invalid("position", why))?;

@@ -52,6 +52,7 @@ struct Selection {
 
 async fn export(request: &mut AdminRequest) -> Answer {
     let selection = Selection::of(request.query.clone())?;
+    super::history::try_catch_up(&request.node).await;
     let incident = Box::pin(selection.read(&request.node)).await?;
     let file = request.state.scans.run(move |_| async move { incident.encode() }).await?;
     Ok(([(header::CONTENT_TYPE, "application/json")], file.ok_or_else(too_large)?).into_response())

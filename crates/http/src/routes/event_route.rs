@@ -13,7 +13,7 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use catga_core::{Context, Fault, FaultCode, Offset, Position, ReadLevel, StreamName, ViewSet};
 use catga_host::BoxFuture;
-use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node};
+use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node, read_locally};
 use futures_util::stream::unfold;
 
 pub(crate) use self::event_json::EventWriters;
@@ -56,6 +56,8 @@ struct AdmittedRequest {
     request: Parts,
     admitted: AdmittedClient,
     context: Context,
+    /// The read level that the client has chosen.
+    level: Option<ReadLevel>,
     trace: u128,
 }
 
@@ -152,12 +154,12 @@ impl EventRoute {
         let request = if is_stream { detached(request) } else { request };
         // `check` compares the tenants after each read, since another tenant may begin the stream meanwhile.
         let events = self.node().events().all_tenants().stream_named(stream.clone());
+        let level = headers.level;
         // A live reader gets the events that this node lacks now once they arrive.
-        let is_local =
-            is_stream || matches!(headers.level, Some(ReadLevel::Local | ReadLevel::Session));
+        let is_local = is_stream || matches!(level, Some(ReadLevel::Local | ReadLevel::Session));
         let events = if is_local { events.local() } else { events };
         let route = Arc::clone(self);
-        let reader = AdmittedRequest { route, stream, request, admitted, context, trace };
+        let reader = AdmittedRequest { route, stream, request, admitted, context, level, trace };
         let events = match after.filter(|_| !(is_reset && is_stream)) {
             Some(after) => events.after(after),
             None => events,
@@ -204,8 +206,11 @@ impl AdmittedRequest {
             context.principal = principal.read(&request.headers);
         }
         let behind = upto.map(|upto| route.node().views_behind(upto.offset)).unwrap_or_default();
-        let (checked, read) =
-            ViewSet::read_by(check.check(request, admitted, context, *trace)).await;
+        let mut checking = check.check(request, admitted, context, *trace);
+        if self.level == Some(ReadLevel::Local) {
+            checking = Box::pin(read_locally(checking));
+        }
+        let (checked, read) = ViewSet::read_by(checking).await;
         if checked.is_ok() && read.0 & behind.0 != 0 {
             let why = "the query that admits readers has read a view that lacks events; try again";
             return Err(self.problem(&Fault::new(FaultCode::PositionNotReached, why)));

@@ -67,7 +67,7 @@ impl Site {
         });
     }
 
-    /// Sends a request such as `GET /api/tags`. It has no `Catga-Position`, as with any client of RealWorld.
+    /// Sends a request such as `GET /api/tags`.
     pub fn send(&self, token: &str, line: &str, body: Value) -> Response {
         let (method, path) = line.split_once(' ').unwrap();
         let node = self.requests.replace(self.requests.get() + 1) % 3;

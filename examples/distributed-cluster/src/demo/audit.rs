@@ -59,8 +59,7 @@ pub(super) async fn run(nodes: &Servers, customers: &[Customer]) -> Result<()> {
 /// Reads the orders of a customer. It waits for the worker to issue their invoices, until `TIMEOUT` has passed after
 /// `since`.
 async fn read_orders(client: &mut Client, customer: &str, since: Instant) -> Result<Vec<Order>> {
-    let call =
-        Call::get(format!("/customers/{customer}/orders")).header("catga-read", "linearizable");
+    let call = Call::get(format!("/customers/{customer}/orders"));
     let lacks_invoice =
         |order: &Order| order.status == Status::Shipped && order.invoices.is_empty();
     loop {

@@ -102,14 +102,13 @@ async fn read_counts(services: Services<'_>, ledger: &Ledger) -> Result<[Count; 
     ])
 }
 
-/// Reads `path` as an operator. The read is linearizable, so it sees all acknowledged commands.
+/// Reads `path` as an operator.
 async fn read<T: DeserializeOwned>(server: &Server, path: &str) -> Result<T> {
     let token = match operator_token().map_err(anyhow::Error::msg)? {
         Some(token) => token,
         None => fs::read_to_string(server.options().dir.join("admin-token"))?,
     };
-    let call = Call::get(path).header("catga-read", "linearizable");
-    let call = call.header("authorization", format!("Bearer {}", token.trim()));
+    let call = Call::get(path).header("authorization", format!("Bearer {}", token.trim()));
     let answer = send(&mut Client::new(vec![server.address()]), &call).await?;
     answer.json().with_context(|| format!("cannot decode the answer to GET {path}: {answer:?}"))
 }

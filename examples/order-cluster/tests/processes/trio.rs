@@ -26,9 +26,9 @@ fn order(port: u16, key: &str) -> Value {
     answer.body
 }
 
-/// Reads the orders of ann from the node at `port`, linearizably.
+/// Reads the orders of ann from the node at `port`.
 fn orders(port: u16) -> Value {
-    get(port, "/orders/customer/ann", &[("Catga-Read", "linearizable")]).body["orders"].clone()
+    get(port, "/orders/customer/ann", &[]).body["orders"].clone()
 }
 
 #[test]
@@ -47,7 +47,11 @@ fn three_nodes_form_a_cluster_and_restart_with_their_data() {
     let answer = post(ports[0], "/orders", &[], &new);
     let token = answer.header("catga-position").expect("a session token");
     for port in ports {
-        let read = get(port, "/orders/customer/bob", &[("Catga-Position", token)]);
+        let read = get(
+            port,
+            "/orders/customer/bob",
+            &[("Catga-Read", "session"), ("Catga-Position", token)],
+        );
         assert_eq!(
             read.body["orders"],
             json!([answer.body]),

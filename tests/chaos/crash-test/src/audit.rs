@@ -63,7 +63,7 @@ async fn read_back(client: &mut Client, record: &ClientRecord, counters: &Counte
     let (missing, findings) = compare(record, &listed);
     counters.report.lock().findings.extend(findings);
     for order in &record.orders {
-        let call = Call::get(format!("/orders/{}", order.id()));
+        let call = Call::get(format!("/orders/{}", order.id())).header("catga-read", "local");
         let answer = counters.send(client, &call).await?.answer;
         let key = &order.key;
         let expected = order.expected();

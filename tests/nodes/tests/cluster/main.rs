@@ -17,6 +17,7 @@ mod leadership_changes;
 mod log_trim;
 mod membership;
 mod quorum;
+mod reads;
 mod restored_disks;
 mod shared_log_conformance;
 mod slow_disks;

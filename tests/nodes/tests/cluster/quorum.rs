@@ -65,9 +65,10 @@ async fn expect_no_quorum(test: &VirtualHost, node: &Node, missing: &str) {
         (FaultCode::LogUnavailable, Outcome::NotExecuted)
     );
     let count = || node.ask(CountOrders { customer: "ann".into() });
-    assert_eq!(count().await, Ok(1), "local reads go on");
-    let unconfirmed = fault(count().level(ReadLevel::Linearizable).await);
+    assert_eq!(count().level(ReadLevel::Local).await, Ok(1), "local reads go on");
+    let unconfirmed = fault(count().await);
     assert_eq!(unconfirmed.code(), FaultCode::LogUnavailable);
+    assert!(unconfirmed.message().contains("`local`"), "{unconfirmed}");
     let took = test.now() - asked;
     assert!(took < Duration::from_millis(100), "without a wait: {took:?}");
 }

@@ -61,8 +61,9 @@ async fn is_in(table: &Table<Labels>, label: &str) -> Result<bool, Fault> {
     Ok(table.row::<i64>(sql, (label.to_owned(),)).await?.is_some())
 }
 
+/// It is local, so that it reads the table while that lags.
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "label.is-claimed", reply = bool)]
+#[query(name = "label.is-claimed", reply = bool, level = Local)]
 struct IsClaimed(String);
 
 struct Register(Table<Labels>);

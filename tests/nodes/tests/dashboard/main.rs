@@ -14,6 +14,7 @@ mod page;
 mod passes;
 mod paused_schedules;
 mod performance;
+mod reads;
 mod requests;
 mod roles;
 mod running_repairs;

@@ -13,12 +13,12 @@ pub(crate) struct GetNoted;
 
 /// Returns how many events the brittle projection has folded.
 #[derive(Query, Clone, Debug, Serialize, Deserialize)]
-#[query(name = "faulty.get-brittle", reply = u64)]
+#[query(name = "faulty.get-brittle", reply = u64, level = Local)]
 pub(crate) struct GetBrittle;
 
 /// A query whose handler panics.
 #[derive(Query, Clone, Debug, Serialize, Deserialize)]
-#[query(name = "faulty.get-panic", reply = ())]
+#[query(name = "faulty.get-panic", reply = (), level = Local)]
 pub(crate) struct Panic;
 
 /// Nonces of all recorded commands.

@@ -101,7 +101,7 @@ impl Listing {
 }
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "account.list", reply = Listed)]
+#[query(name = "account.list", reply = Listed, level = Local)]
 struct ListAccounts {
     listing: Listing,
     after: Option<String>,

@@ -37,7 +37,7 @@ pub(crate) enum Selection {
 
 impl Selection {
     fn of(self, node: &Node) -> Events {
-        let all = node.events().all_tenants();
+        let all = node.events().all_tenants().local();
         match self {
             Self::All => all,
             Self::Stream(account) => all.stream::<Account>(&account),

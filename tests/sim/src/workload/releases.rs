@@ -52,11 +52,11 @@ impl Sums {
 }
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "sums.of-projection", reply = Sums, level = Linearizable)]
+#[query(name = "sums.of-projection", reply = Sums)]
 pub(crate) struct SumsOfProjection;
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "sums.of-table", reply = Sums, level = Linearizable)]
+#[query(name = "sums.of-table", reply = Sums)]
 pub(crate) struct SumsOfTable;
 
 /// A double fold breaks the primary key.

@@ -106,6 +106,7 @@ async fn subject(
     request: &AdminRequest,
     mut parameters: Parameters,
 ) -> Result<(String, StreamName), Rejection> {
+    super::try_catch_up(&request.node).await;
     if request.path.is_some() {
         let (category, key) = (request.param("category"), request.param("key"));
         parameters.finish()?;

@@ -21,7 +21,7 @@ impl Views {
     /// Waits until the views have each acknowledged write. Returns the reads of the code that runs next.
     pub(crate) async fn catch_up(&self, node: &NodeContext) -> Result<Reads, Fault> {
         if !node.is_confirmed() {
-            node.confirmed_head(node.limits.deadline).await?;
+            node.confirm_read(node.limits.deadline).await?;
         }
         self.reach_applied(node).await?;
         Ok(Reads::confirmed_on(node))

@@ -171,7 +171,9 @@ impl<'a> Round<'a> {
         assert_eq!(old.status, Status::Cancelled);
         let token = cancelled.position.clone().expect("a session token");
         let get = |order: &Order| Call::get(format!("/orders/{}", order.order_id));
-        let with_token = |call: Call| call.header("catga-position", token.clone());
+        let with_token = |call: Call| {
+            call.header("catga-read", "session").header("catga-position", token.clone())
+        };
         let list = Call::get(format!("/orders/customer/{}", self.customer));
         let probe = |what, call, expected| Probe { what, call, expected };
         vec![

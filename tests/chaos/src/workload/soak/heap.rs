@@ -22,7 +22,7 @@ static LOWEST: AtomicUsize = AtomicUsize::new(usize::MAX);
 
 /// Asks for the lowest size of the heap since the last such query.
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "heap.bytes", reply = u64)]
+#[query(name = "heap.bytes", reply = u64, level = Local)]
 pub(crate) struct GetHeapBytes {}
 
 pub(crate) struct Heap;

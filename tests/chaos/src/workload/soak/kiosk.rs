@@ -42,7 +42,7 @@ struct GetSales {}
 
 /// Asks whether the ticket of an order, and its saga if it has one, have lost their first events.
 #[derive(Query, Serialize, Deserialize, ToSchema)]
-#[query(name = "kiosk.is-forgotten", reply = bool)]
+#[query(name = "kiosk.is-forgotten", reply = bool, level = Local)]
 struct IsForgotten {
     order: u32,
 }

@@ -18,7 +18,7 @@ fn workers_take_turns_and_the_caller_reads_its_own_write() {
         let (_cluster, nodes, runs) = start(&host, [Api, Worker, Worker]).await;
         for before in 0..4 {
             assert_eq!(nodes[0].send(add("a")).await, Ok(before));
-            assert_eq!(nodes[0].ask(Sum).await, Ok(before + 1));
+            assert_eq!(nodes[0].ask(Sum).level(catga::ReadLevel::Local).await, Ok(before + 1));
         }
         assert_eq!(runs.of("add"), ["node3", "node2", "node3", "node2"]);
     });

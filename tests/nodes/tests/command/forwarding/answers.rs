@@ -19,9 +19,13 @@ fn follower_answers_and_shows_the_effect() {
         assert_eq!((added.before, runs.count()), (0, 1));
         assert_eq!(added.at.to_string(), "2027-03-04T05:06:07.000Z");
         assert!(replied.report.expect("a report").visible);
-        assert_eq!(follower.ask(Sum).await, Ok(3), "it reads its own write");
+        assert_eq!(
+            follower.ask(Sum).level(ReadLevel::Local).await,
+            Ok(3),
+            "it reads its own write"
+        );
         let seen = position_of(&replied);
-        assert_eq!(other.ask(Sum).after(seen).await, Ok(3));
+        assert_eq!(other.ask(Sum).level(ReadLevel::Session).after(seen).await, Ok(3));
         assert_eq!(leader.send(put("a", 4)).await.expect("added").before, 3);
         assert_eq!(other.ask(Sum).level(ReadLevel::Linearizable).await, Ok(7));
         assert_eq!(cluster.peers().calls(), 3, "two sessions and one command");

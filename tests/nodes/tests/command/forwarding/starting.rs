@@ -67,6 +67,10 @@ fn restarted_node_serves_no_stale_reads() {
         let started = cluster.start(1, stock("node2", &runs));
         let (node, ()) = tokio::join!(started, heal);
         assert!(host.now() - before >= Duration::from_secs(3));
-        assert_eq!(node.ask(Sum).await, Ok(9), "the first local read shows it");
+        assert_eq!(
+            node.ask(Sum).level(catga::ReadLevel::Local).await,
+            Ok(9),
+            "the first local read shows it"
+        );
     });
 }

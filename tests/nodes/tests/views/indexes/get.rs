@@ -73,27 +73,30 @@ fn each_node_shows_the_commands_that_it_has_answered() {
             let nodes = cluster.start_all(|_| shop()).await;
             for (id, node) in (1..).zip(&nodes) {
                 place(node, id, "ann", 0).await;
-                let order = node.ask(GetOrder(Of::Caller, id)).await.expect("answered");
-                assert_eq!(order.map(|order| order.id), Some(id));
-                assert_eq!(node.ask(ListOrders(Of::Caller)).await, Ok((1..=id).collect()));
+                let order = node.ask(GetOrder(Of::Caller, id)).level(ReadLevel::Local).await;
+                assert_eq!(order.expect("answered").map(|order| order.id), Some(id));
+                assert_eq!(
+                    node.ask(ListOrders(Of::Caller)).level(ReadLevel::Local).await,
+                    Ok((1..=id).collect())
+                );
             }
         });
     }
 }
 
 #[test]
-fn a_linearizable_read_on_a_lagging_node_waits_for_the_newest_order() {
+fn a_read_on_a_lagging_node_waits_for_the_newest_order() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
         let [leader, lagging, _third] = cluster.start_all(|_| shop()).await;
         cluster.log().set_lagging(1, true);
         place(&leader, 1, "ann", 5).await;
-        assert_eq!(lagging.ask(GetOrder(Of::Caller, 1)).await, Ok(None));
-        assert_eq!(lagging.ask(ListOrders(Of::Caller)).await, Ok(vec![]));
+        let local = ReadLevel::Local;
+        assert_eq!(lagging.ask(GetOrder(Of::Caller, 1)).level(local).await, Ok(None));
+        assert_eq!(lagging.ask(ListOrders(Of::Caller)).level(local).await, Ok(vec![]));
 
-        let level = ReadLevel::Linearizable;
-        let get = async { lagging.ask(GetOrder(Of::Caller, 1)).level(level).await };
-        let list = async { lagging.ask(ListOrders(Of::Caller)).level(level).await };
+        let get = async { lagging.ask(GetOrder(Of::Caller, 1)).await };
+        let list = async { lagging.ask(ListOrders(Of::Caller)).await };
         let catch_up = async {
             host.sleep(Duration::from_millis(100)).await;
             cluster.heal();
@@ -115,8 +118,8 @@ fn outside_a_query_the_states_of_a_lagging_node_have_the_newest_change() {
         host.sleep(Duration::from_secs(1)).await;
         cluster.log().set_lagging(1, true);
         edit(&leader, 1, Change::Cents(6)).await;
-        let stale = lagging.ask(GetOrder(Of::Caller, 1)).await.expect("answered");
-        assert_eq!(stale.map(|order| order.cents), Some(5));
+        let stale = lagging.ask(GetOrder(Of::Caller, 1)).level(ReadLevel::Local).await;
+        assert_eq!(stale.expect("answered").map(|order| order.cents), Some(5));
         assert_eq!(orders.get(&1).await.expect("it is read").map(|order| order.cents), Some(6));
         edit(&leader, 1, Change::Cents(7)).await;
         assert_eq!(orders.by(Order::CENTS).is(7).count().await, Ok(1));

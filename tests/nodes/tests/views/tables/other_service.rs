@@ -3,7 +3,7 @@
 use super::*;
 
 #[derive(Query, Serialize, Deserialize)]
-#[query(name = "sales.count", reply = Option<u32>, level = Linearizable)]
+#[query(name = "sales.count", reply = Option<u32>)]
 struct CountSales {}
 
 struct Seller;
@@ -26,7 +26,7 @@ impl Counter {
 }
 
 #[tokio::test]
-async fn a_position_or_a_linearizable_query_shows_the_callers_write() {
+async fn a_default_query_or_a_local_one_with_a_position_shows_the_callers_write() {
     let builder = Catga::builder().service(|_| Seller).service(|n| Counter(n.table()));
     let node = builder.start().await.expect("starts");
     sell(&node, "tea", &[]).await;

@@ -115,7 +115,7 @@ async fn journals(world: &World) -> Option<Journals> {
 
 async fn events(world: &World, application: Application) -> Option<Vec<Posted>> {
     let read = async |node: Node| {
-        let (mut events, mut all) = (node.events().of::<Posted>(), Vec::new());
+        let (mut events, mut all) = (node.events().local().of::<Posted>(), Vec::new());
         loop {
             let page = events.page(1_000).await.ok()?;
             all.extend(

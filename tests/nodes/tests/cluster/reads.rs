@@ -1,0 +1,191 @@
+//! A read sees each acknowledged write at any node, unless it is local.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use catga::history::At;
+use catga::prelude::*;
+use catga::{Builder, FaultCode, NodeHandle, ReadLevel, read_locally};
+use catga_host::Host;
+use catga_testkit::{VirtualHost, run};
+use catga_tests::shop::{Runs, Shelf, StockAdded, Sum, add, stock};
+use catga_tests::{TestCluster, fault, leader, ms, name};
+use futures_util::future::{join, join_all};
+
+/// Pauses, and then asks for the [`Sum`].
+#[derive(Query, Serialize, Deserialize)]
+#[query(name = "report.get", reply = u64)]
+struct GetReport {
+    pause_ms: u64,
+}
+
+/// Its handler takes no `Tx`, and reads a projection.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "report.print", reply = u64)]
+struct PrintReport;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Items(u64);
+
+#[projection(name = "items", version = 1)]
+impl Items {
+    fn added(&mut self, event: &StockAdded) {
+        self.0 += event.amount;
+    }
+}
+
+struct Reports {
+    node: NodeHandle,
+    items: View<Items>,
+}
+
+#[service]
+impl Reports {
+    async fn get(&self, query: GetReport) -> Answer<u64> {
+        if query.pause_ms > 0 {
+            tokio::time::sleep(ms(query.pause_ms)).await;
+        }
+        let node = self.node.get()?;
+        node.ask(Sum).await
+    }
+
+    async fn print(&self, _command: PrintReport) -> Answer<u64> {
+        Ok(self.items.read(|items| items.0)?)
+    }
+}
+
+fn shop(number: usize) -> Builder {
+    let builder = stock(&name(number), &Runs::default());
+    builder.service(|wiring| Reports { node: wiring.node_handle(), items: wiring.projection() })
+}
+
+fn three_machines(host: &Arc<VirtualHost>, is_raft: bool) -> TestCluster {
+    if is_raft { TestCluster::on_raft(host, 1, 3) } else { TestCluster::on_server(host, 1, 3) }
+}
+
+#[test]
+fn each_kind_of_read_at_a_lagging_node_sees_the_newest_write() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let [first, lagging, _third] = cluster.start_all(shop).await;
+        let add_unseen = async || {
+            cluster.log().set_lagging(1, true);
+            let before = first.send(add("a")).await.expect("it is added");
+            assert_eq!(lagging.ask(Sum).level(ReadLevel::Local).await, Ok(before));
+        };
+
+        add_unseen().await;
+        assert_eq!(lagging.ask(Sum).await, Ok(1));
+        add_unseen().await;
+        assert_eq!(lagging.ask(GetReport { pause_ms: 0 }).await, Ok(2));
+        add_unseen().await;
+        assert_eq!(lagging.send(PrintReport).await, Ok(3));
+        add_unseen().await;
+        let shelf = lagging.state::<Shelf>("a").at(At::Latest).await.expect("it exists");
+        assert_eq!(shelf.version, 4);
+        add_unseen().await;
+        let page = lagging.events().of::<StockAdded>().page(10).await.expect("it is read");
+        assert_eq!(page.events.len(), 5);
+    });
+}
+
+#[test]
+fn a_view_outside_of_its_service_is_current_after_a_catch_up() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let first = cluster.start(0, shop(0)).await;
+        let shared = Arc::new(OnceLock::<View<Items>>::new());
+        let lent = Arc::clone(&shared);
+        let builder = stock(&name(1), &Runs::default()).service(move |wiring| Reports {
+            node: wiring.node_handle(),
+            items: lent.get_or_init(|| wiring.projection()).clone(),
+        });
+        let lagging = cluster.start(1, builder).await;
+        cluster.log().set_lagging(1, true);
+        first.send(add("a")).await.expect("it is added");
+
+        lagging.catch_up().await.expect("the leader answers");
+        let view = shared.get().expect("the service is built");
+        assert_eq!(view.read(|items| items.0).expect("it is read"), 1);
+    });
+}
+
+#[test]
+fn a_nested_query_does_not_ask_the_leader_again() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let [first, second, _third] = cluster.start_all(shop).await;
+        first.send(add("a")).await.expect("it is added");
+        let cut_off = async {
+            host.sleep(ms(50)).await;
+            cluster.isolate(1);
+        };
+        let (report, ()) = join(second.ask(GetReport { pause_ms: 100 }), cut_off).await;
+        assert_eq!(report, Ok(1));
+    });
+}
+
+#[test]
+fn overlapping_reads_at_all_nodes_see_the_writes_before_them() {
+    for is_raft in [true, false] {
+        run(1, async |host| {
+            let cluster = three_machines(&host, is_raft);
+            let nodes = cluster.start_all(shop).await;
+            let client = async |number: usize| {
+                let shelf = number.to_string();
+                for round in 0..5 {
+                    let writer = &nodes[(number + round) % 3];
+                    let reader = &nodes[(number + round + 1) % 3];
+                    let before = writer.send(add(&shelf)).await.expect("it is added");
+                    let seen = reader.state::<Shelf>(&shelf).at(At::Latest).await;
+                    assert_eq!(seen.expect("it exists").version, before + 1);
+                }
+            };
+            join_all((0..6).map(client)).await;
+        });
+    }
+}
+
+#[test]
+fn a_read_waits_for_an_election() {
+    for is_raft in [true, false] {
+        run(1, async |host| {
+            let cluster = three_machines(&host, is_raft);
+            let nodes = cluster.start_all(shop).await;
+            nodes[0].send(add("a")).await.expect("it is added");
+            let killed = leader(&nodes);
+            cluster.kill(killed).await;
+            assert_eq!(nodes[(killed + 1) % 3].ask(Sum).await, Ok(1));
+        });
+    }
+}
+
+#[test]
+fn a_node_that_is_cut_off_answers_only_local_reads() {
+    for is_raft in [true, false] {
+        run(1, async |host| {
+            let cluster = three_machines(&host, is_raft);
+            let nodes = cluster.start_all(shop).await;
+            nodes[0].send(add("a")).await.expect("it is added");
+            let first = leader(&nodes);
+            let node = &nodes[(first + 1) % 3];
+            assert_eq!(node.ask(Sum).await, Ok(1));
+            cluster.isolate((first + 1) % 3);
+            nodes[first].send(add("a")).await.expect("it is added");
+
+            let asked_at = host.now();
+            let refusal = fault(node.ask(Sum).await);
+            assert!(host.now() < asked_at + Duration::from_secs(8), "long before the deadline");
+            assert_eq!(refusal.code(), FaultCode::LogUnavailable);
+            assert!(refusal.message().contains("`level = Local`"), "{refusal}");
+            let added = node.events().of::<StockAdded>();
+            let refusal = added.page(10).await.expect_err("it lacks an event");
+            assert!(refusal.message().contains("`catga::read_locally`"), "{refusal}");
+
+            let report = GetReport { pause_ms: 0 };
+            assert_eq!(node.ask(report).level(ReadLevel::Local).await, Ok(1));
+            assert_eq!(read_locally(node.ask(Sum)).await, Ok(1));
+            assert_eq!(read_locally(added.page(10)).await.expect("it is read").events.len(), 1);
+        });
+    }
+}
