@@ -64,8 +64,7 @@ impl NodeInner {
         let context = &*self.context;
         match level {
             ReadLevel::Linearizable => {
-                let is_current = context.is_confirmed()
-                    && self.all_views.are_at(context.journal.applied().get());
+                let is_current = context.is_confirmed() && self.views_are_current(message_type);
                 is_current.then(|| Reads::confirmed_on(context))
             }
             ReadLevel::Local => {
@@ -76,6 +75,14 @@ impl NodeInner {
             }
             _ => None,
         }
+    }
+
+    /// True if the views that the handler of `message_type` reads have all that this node has applied.
+    #[inline]
+    fn views_are_current(&self, message_type: TypeId) -> bool {
+        let applied = self.context.journal.applied().get();
+        self.all_views.are_at(applied)
+            || self.views.get(&message_type).is_none_or(|views| views.are_at(applied))
     }
 
     /// Handles a read once this node has reached the position that the caller has seen. A linearizable read also waits
