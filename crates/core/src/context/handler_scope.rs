@@ -13,7 +13,6 @@ thread_local! {
         Notes {
             site: Cell::new(State::at(CallSite::Other)),
             views: Cell::new(0),
-            is_query: Cell::new(false),
         }
     };
 }
@@ -23,7 +22,6 @@ pub(super) struct Notes {
     pub(super) site: Cell<State>,
     /// The views that it has read.
     pub(super) views: Cell<u64>,
-    is_query: Cell<bool>,
 }
 
 /// What one run of a handler has done outside of its [`Tx`](crate::Tx).
@@ -33,20 +31,6 @@ pub struct HandlerScope {
 }
 
 impl HandlerScope {
-    /// Polls a query, which has waited for its own read level. `poll` must not panic.
-    #[inline]
-    pub fn poll_query<T>(poll: impl FnOnce() -> T) -> T {
-        let outer = NOTES.with(|notes| notes.is_query.replace(true));
-        let polled = poll();
-        NOTES.with(|notes| notes.is_query.set(outer));
-        polled
-    }
-
-    /// True within [`poll_query`](Self::poll_query).
-    pub fn is_query() -> bool {
-        NOTES.with(|notes| notes.is_query.get())
-    }
-
     /// Polls the handler of `command` at the site [`Transaction`](CallSite::Transaction). A panic is its answer.
     #[inline]
     pub fn poll<R, E>(

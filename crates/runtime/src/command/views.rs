@@ -2,7 +2,7 @@
 //!
 //! A view is a projection or a table. It folds events after they are applied, so it may lag behind the journal. This
 //! file has [`Views`], which waits until the views of one service have reached an offset. The folds themselves are in
-//! the feature folder [`views`](crate::views).
+//! the feature folder [`views`](crate::views). [`catching_up`] has the wait of code without a `Tx`.
 //!
 //! The children implement *guards*: each read of a handler with a `Tx` adds a condition to its effect. If an event has
 //! changed what the handler read, the effect does not count and the handler runs again.
@@ -16,6 +16,7 @@
 
 mod all_views;
 mod declared_events;
+mod catching_up;
 mod guard;
 mod holds;
 mod reach;
@@ -44,11 +45,13 @@ pub(crate) struct Views {
     own: Arc<[Arc<Watermark>]>,
     /// For a service, also the views of the services that it can ask. Set once all services are built.
     reachable: Arc<OnceLock<Vec<Arc<Watermark>>>>,
+    /// True if one of a service's own views is a projection.
+    pub(crate) has_projection: bool,
 }
 
 impl Views {
     pub(crate) fn new(watermarks: Vec<Arc<Watermark>>) -> Self {
-        Self { own: watermarks.into(), reachable: Arc::default() }
+        Self { own: watermarks.into(), reachable: Arc::default(), has_projection: false }
     }
 
     fn reachable(&self) -> &[Arc<Watermark>] {
@@ -88,6 +91,7 @@ impl Views {
     }
 
     /// True if all views have folded up to `offset`. With a quarantined view, this may never become true.
+    #[inline]
     pub(crate) fn are_at(&self, offset: Offset) -> bool {
         self.own.iter().all(|folded| folded.get() >= offset)
     }

@@ -23,6 +23,8 @@ pub(crate) struct ViewReach {
     services: Vec<BuiltService>,
     /// The views of the service under construction.
     own: Vec<Arc<Watermark>>,
+    /// True if one of those is a projection.
+    pub(crate) has_projection: bool,
     /// The messages that the service under construction can send.
     asks: Vec<TypeId>,
     /// True if the service under construction can send any message.
@@ -54,7 +56,8 @@ impl ViewReach {
 
     /// Completes the service under construction, and returns its views. Later calls describe the next service.
     pub(crate) fn take_views(&mut self) -> Views {
-        let views = Views::new(take(&mut self.own));
+        let mut views = Views::new(take(&mut self.own));
+        views.has_projection = take(&mut self.has_projection);
         self.services.push(BuiltService {
             views: views.clone(),
             asks: take(&mut self.asks),

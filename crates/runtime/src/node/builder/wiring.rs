@@ -27,7 +27,7 @@ use crate::outside::Dependencies;
 use crate::views::indexes::{Indexer, Indexers};
 use crate::views::projections::Projector;
 use crate::views::states::DeclaredStates;
-use crate::views::tables::{DeferredReader, TableState};
+use crate::views::tables::{TableReader, TableState};
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault, States};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
@@ -178,6 +178,7 @@ impl Wiring {
     /// A command of the service runs once the view holds everything that was committed before the command. The command
     /// is answered once the view also holds the events of that command.
     pub fn projection<P: Projection>(&mut self) -> View<P> {
+        self.reach.has_projection = true;
         // Later requests for `P` share the view that the first request has created.
         if let Some((view, folded)) = self.shared_views.get::<P, (View<P>, Arc<Watermark>)>() {
             self.reach.add_view(folded);
@@ -218,7 +219,8 @@ impl Wiring {
         table.demand.make_eager();
         self.reach.add_view(&table.folded);
         let id = self.add_table::<T>(&table, Some(table.folded.clone()));
-        Table::over(table).noted_as(id)
+        let reader = TableReader { table, node: self.running.clone(), is_deferred: false };
+        Table::over(Arc::new(reader)).noted_as(id)
     }
 
     /// Returns the table `T` as a deferred table: commands do not wait for it, and its SQL queries wait instead. Use
@@ -231,7 +233,8 @@ impl Wiring {
         let table = self.shared_table::<T>();
         let id = self.add_table::<T>(&table, None);
         self.views.has_deferred = true;
-        Table::over(Arc::new(DeferredReader { table, node: self.running.clone() })).noted_as(id)
+        let reader = TableReader { table, node: self.running.clone(), is_deferred: true };
+        Table::over(Arc::new(reader)).noted_as(id)
     }
 
     /// Returns the state of the table `T`, which all services share. The first call creates it.
