@@ -111,7 +111,7 @@ impl Client {
         }
         let closes = answer.header("connection").is_some_and(|what| what == "close");
         let order = serde_json::from_slice(answer.body).map_err(|_| RetryReason::Broken)?;
-        self.connection = Some(connection).filter(|_| !closes);
+        self.connection = (!closes).then_some(connection);
         Ok(order)
     }
 }

@@ -3,11 +3,11 @@
 use super::finding::Finding;
 use crate::workspace::Member;
 
-/// Users copy this example out of the workspace, so its manifest can inherit nothing.
-const STANDALONE: &str = "conduit";
+/// Users copy the first out of the workspace, so it can inherit nothing. The second has no code, and a lint of its own.
+const STANDALONE: [&str; 2] = ["conduit", "catga-features"];
 
 pub(super) fn check(members: &[Member]) -> Vec<Finding> {
-    let inheriting = members.iter().filter(|member| member.name != STANDALONE);
+    let inheriting = members.iter().filter(|member| !STANDALONE.contains(&&*member.name));
     let without_lints = inheriting.filter(|member| !takes_lints(&member.manifest));
     without_lints
         .map(|member| {

@@ -14,7 +14,7 @@ impl LogInterval {
     /// True if the line may be written `now`.
     pub(crate) fn is_due(&self, now: Duration) -> bool {
         let is_due = |next| (millis(now) >= next).then(|| millis(now + INTERVAL));
-        self.next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, is_due).is_ok()
+        self.next.try_update(Ordering::Relaxed, Ordering::Relaxed, is_due).is_ok()
     }
 }
 

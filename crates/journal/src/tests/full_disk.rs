@@ -66,7 +66,7 @@ impl FullDiskFile {
     fn take(&self, upto: u64) -> io::Result<()> {
         let more = upto.saturating_sub(self.file.len()?);
         let taken = |room: u64| room.checked_sub(more);
-        let taken = self.room.fetch_update(Ordering::SeqCst, Ordering::SeqCst, taken);
+        let taken = self.room.try_update(Ordering::SeqCst, Ordering::SeqCst, taken);
         taken.map(|_| ()).map_err(|_| io::ErrorKind::StorageFull.into())
     }
 }

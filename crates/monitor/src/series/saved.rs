@@ -105,7 +105,7 @@ impl Saved {
         if header.keys.len() > SERIES_MAX || values.len() != (header.keys.len() + 1) * SLOTS * 4 {
             return Err("its length does not match its series".to_owned());
         }
-        let mut all = values.chunks_exact(SLOTS * 4).map(|bytes| -> Slots {
+        let mut all = values.as_chunks::<{ SLOTS * 4 }>().0.iter().map(|bytes| -> Slots {
             let values = bytes.as_chunks().0;
             Box::new(std::array::from_fn(|slot| f32::from_le_bytes(values[slot])))
         });

@@ -21,8 +21,7 @@ const NEGATIVE_INFINITY: u16 = 0xf000;
 /// # Errors
 /// When it is a whole number outside the range of an `i64`.
 pub(crate) fn read(raw: &[u8]) -> Result<SqlValue, Box<dyn Error + Sync + Send>> {
-    let words: Vec<u16> =
-        raw.chunks_exact(2).map(|word| u16::from_be_bytes([word[0], word[1]])).collect();
+    let words: Vec<u16> = raw.as_chunks().0.iter().copied().map(u16::from_be_bytes).collect();
     let [count, weight, sign, _scale, digits @ ..] = &*words else {
         return Err("is not a number".into());
     };

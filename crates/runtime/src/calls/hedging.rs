@@ -64,6 +64,6 @@ impl Budget {
     }
 
     fn update(&self, change: impl Fn(u32) -> Option<u32>) -> bool {
-        self.debt.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change).is_ok()
+        self.debt.try_update(Ordering::Relaxed, Ordering::Relaxed, change).is_ok()
     }
 }

@@ -169,7 +169,7 @@ fn a_crash_of_a_machine_loses_nothing_and_a_power_cut_only_unsynced_writes() {
         let file = files.open(at("/f"), Open::Create).expect("new");
         files.sync_dir(at("/")).await.expect("durable");
         let task = async move {
-            for byte in 0.. {
+            for byte in 0..=u8::MAX {
                 file.write_at(&[byte], u64::from(byte)).expect("written");
                 file.sync().await.expect("durable");
             }

@@ -17,7 +17,7 @@ async fn run_through_power_cuts(seed: u64, trace: &Trace) -> SimDisk {
             let machine = host.clone();
             let task = async move {
                 let files = machine.files();
-                for number in 0.. {
+                for number in 0..=u8::MAX {
                     let path = PathBuf::from(format!("/{name}-{life}-{number}"));
                     let file = files.open(&path, Open::Create).expect("new");
                     let data = vec![number; (machine.random() % 5000) as usize];

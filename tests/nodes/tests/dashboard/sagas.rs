@@ -66,7 +66,7 @@ struct Agency {
 impl Agency {
     async fn trip(&self, cmd: Trip, saga: &Saga) -> Answer<(), Refused> {
         let ask = || async {
-            match self.outages.fetch_update(Relaxed, Relaxed, |it| it.checked_sub(1)) {
+            match self.outages.try_update(Relaxed, Relaxed, |it| it.checked_sub(1)) {
                 Ok(_) => Err(Fault::internal(format!("secret {}", "é".repeat(200))).into()),
                 Err(_) => Answer::<(), Refused>::Ok(()),
             }

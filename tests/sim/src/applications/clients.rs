@@ -23,7 +23,7 @@ pub(super) fn deposit_id(user: &str, number: u64) -> u64 {
 
 /// Runs until it is aborted. Requests that have begun go on.
 pub(super) async fn work(world: Arc<World>, story: Story) {
-    for number in 1.. {
+    for number in 1..=u64::MAX {
         drop(world.people.spawn("order", Box::pin(place(world.clone(), number * 2))));
         if story == Story::Rollout {
             drop(world.people.spawn("cover", Box::pin(cover(world.clone(), number * 2 + 1))));

@@ -21,7 +21,7 @@ pub(super) const FORGOTTEN_UPTO: &[u8] = b"f";
 /// The key of a name in the index. A usual one needs no allocation.
 pub(super) fn key(kind: u8, name: &str) -> SmallVec<u8, 128> {
     let mut key = SmallVec::from([kind]);
-    key.extend_from_slice(name.as_bytes());
+    key.extend(name.as_bytes());
     key
 }
 

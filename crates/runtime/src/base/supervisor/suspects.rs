@@ -130,7 +130,7 @@ impl Suspects {
         let notes = self.notes.as_ref()?;
         let crashes = notes.lock().inherited.get(&item).map_or(0, |note| note.crashes);
         let is_on_probation =
-            probation.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
+            probation.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok();
         (is_on_probation || crashes > 0).then_some(Suspicion { item, crashes })
     }
 

@@ -274,7 +274,7 @@ impl Drop for WaitingGuard<'_> {
 /// atomic, so only one of several concurrent callers gets true.
 fn is_due(next_us: &AtomicU64, now: Duration, interval: Duration) -> bool {
     let advance = |due_us| (micros(now) >= due_us).then(|| micros(now + interval));
-    next_us.fetch_update(Relaxed, Relaxed, advance).is_ok()
+    next_us.try_update(Relaxed, Relaxed, advance).is_ok()
 }
 
 fn micros(time: Duration) -> u64 {

@@ -36,7 +36,7 @@ impl SendCount {
     /// Changes the estimate, which never falls below zero.
     pub(crate) fn add(&self, change: isize) {
         let add = |count: isize| Some((count + change).max(0));
-        let _ = self.count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let _ = self.count.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 
     /// Adopts the result of an exact count, and keeps the changes that were made while the count ran.

@@ -71,10 +71,10 @@ pub(super) fn stream_key(rest: &str) -> StreamKey {
         |text: &&str| text.len() == 36 && !text.bytes().any(|byte| byte.is_ascii_uppercase());
     let text = rest.strip_prefix('/').filter(is_usual);
     let Some(id) = text.and_then(|text| Uuid::try_parse(text).ok()) else {
-        return StreamKey::from_slice_copy(rest.as_bytes());
+        return StreamKey::from(rest.as_bytes());
     };
     let mut key = StreamKey::from([PACKED_UUID]);
-    key.extend_from_slice(id.as_bytes());
+    key.extend(id.as_bytes());
     key
 }
 

@@ -39,14 +39,14 @@ impl Note {
 
     /// The notes in `bytes`. Free slots and those that a power failure has damaged are skipped.
     pub(super) fn decode_all(bytes: &[u8]) -> impl Iterator<Item = Self> {
-        bytes.chunks_exact(Self::LEN).filter_map(|slot| {
-            let mut rest = slot;
+        bytes.as_chunks::<{ Self::LEN }>().0.iter().filter_map(|slot| {
+            let mut rest = slot.as_slice();
             let item = rest.get_u64_le();
             let crashes = rest.get_u16_le();
             let starts = rest.get_u16_le();
             let note = Self { item, crashes, starts };
             // Encoding the note again verifies the checksum.
-            (note.encode() == slot).then_some(note)
+            (note.encode() == slot.as_slice()).then_some(note)
         })
     }
 }
