@@ -64,11 +64,8 @@ mod tests {
     #[test]
     fn nothing_passes_outwards_also_after_a_panic() {
         let (mut outer, mut inner) = (HandlerScope::default(), HandlerScope::default());
-        let polled: Poll<Answer<()>> = outer.poll("outer", || {
-            inner.poll("inner", || {
-                panic!("at {:?}", CallSite::current())
-            })
-        });
+        let polled: Poll<Answer<()>> =
+            outer.poll("outer", || inner.poll("inner", || panic!("at {:?}", CallSite::current())));
         let Poll::Ready(Err(Failure::Fault(fault))) = polled else { panic!("{polled:?}") };
         assert_eq!(fault.code(), FaultCode::Panicked);
         assert_eq!(fault.message(), "the handler of `inner` panicked: at Transaction");

@@ -15,8 +15,8 @@
 //! - [`holds`] delays the effects that would make such a handler fail again.
 
 mod all_views;
-mod declared_events;
 mod catching_up;
+mod declared_events;
 mod guard;
 mod holds;
 mod reach;

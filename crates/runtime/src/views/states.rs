@@ -9,9 +9,7 @@ use std::any::TypeId;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::{
-    Aggregate, Fault, Index, StreamKey, StreamName, TxReads, ViewId, read_state,
-};
+use catga_core::{Aggregate, Fault, Index, StreamKey, StreamName, TxReads, ViewId, read_state};
 
 pub use self::list::List;
 use super::indexes::reader::Caller;

@@ -76,15 +76,7 @@ impl Conflict {
         // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
         let is_on_tag = failed.stream().is_none();
-        Self {
-            at,
-            stream,
-            tag,
-            contest: None,
-            guards: None,
-            ran_ahead,
-            is_on_tag,
-        }
+        Self { at, stream, tag, contest: None, guards: None, ran_ahead, is_on_tag }
     }
 
     /// Waits until the views on which the failed condition depends have folded up to `offset`. `of_service` are the
