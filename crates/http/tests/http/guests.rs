@@ -72,12 +72,10 @@ async fn a_guest_gets_no_answer_of_the_program() {
     let app = start().await;
     app.node.send(Pay {}).key(KEY).await.expect("paid");
     app.node.send(Ship {}).key(KEY).await.expect("shipped");
-    for line in ["POST /pay", "POST /ship"] {
-        assert_eq!(as_guest(&app, line, KEY).await.json()["code"], "wrong-state", "{line}");
-    }
     let answer = app.send(&format!("GET /catga/sagas/Ship?key={KEY}"), &[], "").await;
     assert_eq!(answer.status, 404);
-    assert_eq!(payments(&app).await, 1);
+    assert_eq!(as_guest(&app, "POST /pay", KEY).await.status, 204);
+    assert_eq!(payments(&app).await, 2, "the guest's own command has run");
 }
 
 #[tokio::test]

@@ -372,6 +372,13 @@ fn a_line_gives_its_stream_a_tenant_and_a_tenant_exports_only_its_own() {
 
         let mut context = catga::Context::default();
         context.tenant = Some("north".into());
+        let incomplete =
+            CurrentCall::of(&context).scope(async { node.export_events().next().await });
+        assert_eq!(
+            incomplete.await.expect_err("a stream has no owner").code(),
+            catga::FaultCode::WrongState
+        );
+        node.tenants().assign::<Account>(&3, "south").await.expect("assigned");
         let text = CurrentCall::of(&context).scope(export(&node)).await;
         assert!(text.lines().count() == 1 && text.contains("north"), "{text}");
     });

@@ -173,7 +173,13 @@ async fn the_lists_of_a_service_that_gets_tenants_fail_until_its_streams_are_ass
     let node = start_in(club().separate_tenants(), dir.path()).await;
     assert_eq!(cards(&node, "north").await, Ok((2..210).collect()));
     assert_eq!(cards(&node, "south").await, Ok(vec![0]));
-    assert_eq!(node.tenants().clear("south", "has left").await.expect("cleared").people, 1);
+    // Member 0 also holds card 10, which is north's.
+    assert_eq!(
+        node.tenants().clear("south", "has left").await.expect_err("shared").code(),
+        FaultCode::WrongState
+    );
+    assert_eq!(holder(&node, 10).await.as_deref(), Some("Ann"));
+    node.erase_person("member/0", "has left").await.expect("erased");
     assert_eq!(holder(&node, 0).await, None);
     assert_eq!(holder(&node, 2).await.as_deref(), Some("Ann"));
     node.shutdown().await;

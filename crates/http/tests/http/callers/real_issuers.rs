@@ -32,7 +32,8 @@ async fn check(settings: &str, claims: Value, cases: &[(Option<&str>, Value, &st
     std::fs::write(&file, json!(key_set(&[1])).to_string()).expect("written");
     let toml = format!("{settings}\nkeys_file = '{}'", file.path().display());
     let builder = configured(&toml).separate_tenants();
-    let served = Served::start_with(builder, routes(), |server| server).await;
+    let routes = Routes::new("").route("/me", get::<WhoAmI>().any_tenant());
+    let served = Served::start_with(builder, routes, |server| server).await;
     for (media_type, changes, expected) in cases {
         let mut claims = claims.as_object().expect("an object").clone();
         claims.insert("exp".to_owned(), json!(4_102_444_800_u64));

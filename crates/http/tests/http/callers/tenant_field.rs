@@ -195,7 +195,11 @@ async fn only_routes_for_all_tenants_serve_the_stream_of_another() {
         .tenant_field("tenant")
         .route("/orders", post::<Place>().caller_is("customer"))
         .events_where::<Order, _>("/own/{order}", get::<MayRead>(), |it| *it)
-        .events_where::<Order, _>("/any/{order}", get::<MayRead>().any_tenant(), |it| *it)
+        .events_where::<Order, _>(
+            "/any/{order}",
+            get::<MayRead>().any_tenant().needs("support"),
+            |it| *it,
+        )
         .events_open::<Order>("/open/{order}")
         .history::<Order>();
     let builder = builder().service(|_| Careless).separate_tenants();
@@ -217,7 +221,7 @@ async fn only_routes_for_all_tenants_serve_the_stream_of_another() {
     let operator = ("x-user", "8,us,admin");
     for (path, reader) in [
         (own, ACME),
-        (format!("/any/{order}"), GLOBEX),
+        (format!("/any/{order}"), ("x-user", "7,globex,support")),
         (format!("/open/{order}"), ACME),
         (format!("/streams/order/{order}"), operator),
         ("/events".to_owned(), operator),

@@ -43,7 +43,7 @@ pub(super) enum Kind {
 pub(super) async fn transfer(world: Arc<World>, requests: Arc<Requests>) {
     use Application::{StaleTeller, Teller};
     let accounts = world.callees().len() as u64 * 3;
-    for id in 0..=u64::MAX {
+    for id in 0..=usize::MAX {
         let transfer = Transfer {
             id,
             from: world.draw(0..accounts),
