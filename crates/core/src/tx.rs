@@ -242,7 +242,7 @@ impl Tx {
     /// also covers the reads of a spawned task, which are otherwise not guarded, if that task uses the read models,
     /// clients or node handle of the handler's service.
     ///
-    /// The transaction fails if no event of the program declares the tag, as after a typing error.
+    /// A transaction with events or sends fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {
         let after = self.shared.views;
         let mut staged = self.shared.staged();

@@ -87,11 +87,12 @@ pub(crate) async fn from_tx<A: Author>(
     let answer_bytes = author.encode_answer()?;
     let mut staged = tx.finish_in_place()?;
 
-    // Required tags: an event of the program must declare each.
-    let requires_tag = check_required(commands, &staged, own_conditions)?;
     if !run.has_succeeded {
         rules::discard_changes(&mut staged);
     }
+
+    // Required tags: an event of the program must declare each.
+    let requires_tag = check_required(commands, &staged, own_conditions)?;
 
     // Sizes: neither the answer nor an event may exceed the limit.
     let limit = commands.node.limits.answer_bytes;

@@ -31,7 +31,7 @@ use catga_journal::failpoints::Failpoint;
 pub(crate) use self::all_views::{AllViews, Gaps, KnownView};
 pub(crate) use self::declared_events::DeclaredEvents;
 pub(crate) use self::guard::{
-    Guards, check_required, incomplete_view, note_condition, note_stream,
+    CONTENTION_REMEDY, Guards, check_required, incomplete_view, note_condition, note_stream,
 };
 pub(crate) use self::holds::{Hold, HoldNumber, Holds};
 pub(crate) use self::reach::ViewReach;

@@ -27,7 +27,7 @@ use catga_host::BoxFuture;
 
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
-pub(crate) use self::past_state::{DELIVERY_WITH_TX, caller_has_tx, fold_one, fold_upto};
+pub(crate) use self::past_state::{fold_one, fold_upto};
 use self::selection::{EventKind, Selection};
 use crate::HistoryCursor;
 use crate::base::context::{NodeContext, check_incarnation};

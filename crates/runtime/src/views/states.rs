@@ -19,7 +19,6 @@ use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 use crate::command::views::note_stream;
-use crate::history::events::caller_has_tx;
 
 /// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
 ///
@@ -136,7 +135,7 @@ impl<A: Aggregate> States<A> {
         let commands = node.commands();
         let caller = self.source.begin_read(&commands.node).await?;
         commands.node.copied.check_own(&stream)?;
-        if !self.source.is_unguarded && TxReads::are_collected() {
+        if caller.needs_guard {
             Box::pin(note_stream(commands, &stream)).await?;
         }
 
@@ -203,10 +202,9 @@ impl StateSource {
         node.check_tenant(scope.tenant())?;
 
         node.before_read().await?;
-        let has_tx = caller_has_tx();
         Ok(Caller {
             scope,
-            needs_guard: !self.is_unguarded && has_tx,
+            needs_guard: !self.is_unguarded && TxReads::are_collected(),
             accepts_incomplete: self.accepts_incomplete,
         })
     }

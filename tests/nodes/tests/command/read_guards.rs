@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use catga::history::At;
 use catga::prelude::*;
-use catga::{Builder, NodeHandle, States};
+use catga::{Builder, FaultCode, Limits, NodeHandle, Offset, Position, States};
 use catga_testkit::run;
 use catga_tests::{TestCluster, fault, ms};
 use futures_util::future::join_all;
@@ -101,6 +101,8 @@ enum Reading {
     Table,
     Query,
     History,
+    /// Up to a position that the node has not reached, as if a client had got it from another node.
+    BoundedHistory,
     UnguardedState,
     UnguardedList,
     UnguardedProjection,
@@ -186,6 +188,10 @@ impl School {
             }
             Reading::Query => node.ask(Count(course)).await.map_err(Failure::into_fault)?,
             Reading::History => booked().page(100).await?.events.len() as u32,
+            Reading::BoundedHistory => {
+                let later = Position { offset: Offset(1_000_000), ..node.position() };
+                booked().before(later).page(100).await?.events.len() as u32
+            }
             Reading::UnguardedHistory => booked().unguarded().page(100).await?.events.len() as u32,
         })
     }
@@ -243,6 +249,7 @@ fn no_kind_of_read_overbooks_a_course() {
         Reading::Table,
         Reading::Query,
         Reading::History,
+        Reading::BoundedHistory,
     ] {
         assert_eq!(race(Book::by(reading)), 3, "{reading:?}");
     }
@@ -295,6 +302,50 @@ fn a_tag_that_no_event_declares_is_refused() {
             assert!(refused.message().contains("`#[event(tag = …)]`"), "{refused}");
         }
         assert_eq!(node.ask(Count(1)).await, Ok(0));
+    });
+}
+
+/// Has no view and declares no aggregate, so the node knows the tag only from the event that it records.
+struct Doorman(NodeHandle);
+
+#[service]
+impl Doorman {
+    async fn book(&self, cmd: Book, tx: &mut Tx) -> Answer<Option<u32>> {
+        let tag = Tag::new("teacher", &7_u32);
+        tx.require(tag.clone());
+        let filled = self.0.get()?.events().tag(tag);
+        let taken = filled.page(100).await?.events.len() as u32;
+        if taken >= cmd.places {
+            return Ok(None);
+        }
+        tx.append(Filled { id: cmd.course, teacher: 7 });
+        Ok(Some(taken))
+    }
+}
+
+#[test]
+fn a_handler_that_records_nothing_is_not_refused_for_the_tag_of_its_event() {
+    run(1, async |host| {
+        let builder = Catga::builder().service(|n| Doorman(n.node_handle()));
+        let node = builder.host(host).start().await.expect("it starts");
+        let book = |seat| Book { seat, places: 1, ..Book::by(Reading::History) };
+        assert_eq!(node.send(book(1)).await, Ok(Some(0)));
+        assert_eq!(node.send(book(2)).await, Ok(None));
+    });
+}
+
+#[test]
+fn contention_on_a_view_says_what_to_write() {
+    run(1, async |host| {
+        let mut limits = Limits::default();
+        limits.reruns = 0;
+        let builder = school(&Arc::default(), false).limits(limits);
+        let node = builder.host(host).start().await.expect("it starts");
+        let send = async |seat| node.send(Book { seat, ..Book::by(Reading::Projection) }).await;
+        let (first, second) = tokio::join!(send(1), send(2));
+        let lost = fault(first.and(second));
+        assert_eq!(lost.code(), FaultCode::Contention);
+        assert!(lost.message().contains("`tx.require(tag)`"), "{lost}");
     });
 }
 

@@ -29,9 +29,8 @@ pub(super) struct Conflict {
     /// True if the handler saw the state after an effect that had no verdict yet, or if the attempt would have
     /// overtaken the commands that queue for a tag.
     pub(super) ran_ahead: bool,
-    /// True if the condition is not on a stream. Despite the name, it may be on a tag, a view or a record, such as
-    /// a person's.
-    pub(super) is_on_tag: bool,
+    /// True if the condition is on a tag, a view or a record, such as a person's.
+    pub(super) is_beyond_streams: bool,
 }
 
 /// What a condition of an effect is about.
@@ -65,7 +64,7 @@ impl Conflict {
         contest: None,
         guards: None,
         ran_ahead: true,
-        is_on_tag: false,
+        is_beyond_streams: false,
     };
 
     /// A conflict on the effect's condition number `index`. `subjects` says what each of the conditions is about.
@@ -75,8 +74,8 @@ impl Conflict {
         // If the condition is not on a stream, queue for the first stream among the other conditions anyway: the
         // commands that compete for a tag may also share that stream.
         let stream = failed.stream().or_else(|| subjects.iter().find_map(Subject::stream)).cloned();
-        let is_on_tag = failed.stream().is_none();
-        Self { at, stream, tag, contest: None, guards: None, ran_ahead, is_on_tag }
+        let is_beyond_streams = failed.stream().is_none();
+        Self { at, stream, tag, contest: None, guards: None, ran_ahead, is_beyond_streams }
     }
 
     /// Waits until the views on which the failed condition depends have folded up to `offset`. `of_service` are the

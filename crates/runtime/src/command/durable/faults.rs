@@ -7,6 +7,7 @@ use catga_journal::RecordedOutcome;
 
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
+use crate::command::views::CONTENTION_REMEDY;
 
 /// The fault for an answer that this node cannot decode.
 ///
@@ -64,12 +65,16 @@ pub(super) fn unreadable_answer(name: &str, error: &ReadBackError) -> Fault {
 }
 
 /// The fault for a command that has conflicted in its first attempt and in all its `limits.reruns`.
+/// `has_guards` is true if the handler has read outside of its `Tx`.
 #[cold]
-pub(super) fn contention(name: &str, node: &NodeContext) -> Fault {
-    let message = format!(
+pub(super) fn contention(name: &str, node: &NodeContext, has_guards: bool) -> Fault {
+    let mut message = format!(
         "`{name}` conflicted with other commands {} times in a row and was not executed; try again",
         node.limits.reruns + 1
     );
+    if has_guards {
+        message = format!("{message}. {CONTENTION_REMEDY}");
+    }
     Fault::new(FaultCode::Contention, message)
 }
 

@@ -161,7 +161,7 @@ impl Run<'_> {
             // Give up after two conflicts with the same effect. A handler that loads the stream would have seen that
             // effect in its rerun. So this handler writes without loading, to a stream that already exists or has
             // ended, and no rerun can help.
-            let is_same_conflict = !conflict.is_on_tag
+            let is_same_conflict = !conflict.is_beyond_streams
                 && last_conflict.is_some_and(|last| !last.ran_ahead && last.at == conflict.at);
             if is_same_conflict {
                 if let Some(stream) = &conflict.stream {
@@ -173,7 +173,8 @@ impl Run<'_> {
             conflicts += 1;
             last_conflict = Some(conflict);
         }
-        Err(contention(path.name, &commands.node))
+        let has_guards = last_conflict.is_some_and(|last| last.guards.is_some());
+        Err(contention(path.name, &commands.node, has_guards))
     }
 
     /// Waits until the journal and the service's views have everything that the command may depend on. Otherwise a
@@ -194,7 +195,7 @@ impl Run<'_> {
             wanted = wanted.max(Offset(orderer.head.applied));
         }
         wanted = wanted.max(conflict.map_or(Offset::ZERO, |conflict| conflict.at));
-        let beyond_streams = conflict.filter(|conflict| conflict.is_on_tag);
+        let beyond_streams = conflict.filter(|conflict| conflict.is_beyond_streams);
         let applied = commands.node.journal.applied();
 
         // Usually everything has caught up already, and then no clock is read.

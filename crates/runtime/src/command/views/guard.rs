@@ -21,6 +21,10 @@ use super::{AllViews, KnownView, Views};
 use crate::base::guarded_tags;
 use crate::command::Commands;
 
+/// What a programmer can do about a handler whose guard has failed in each run.
+pub(crate) const CONTENTION_REMEDY: &str = "If this is frequent, narrow the condition of what the handler reads with \
+    `tx.require(tag)`, or read through `.unguarded()` where its decision does not depend on the read";
+
 /// What the reads of one run of a handler have added to its transaction.
 #[derive(Debug)]
 pub(crate) struct Guards {
@@ -138,7 +142,7 @@ fn required_tags(conditions: &[Condition]) -> impl Iterator<Item = &Tag> {
 /// `own_conditions` of `staged` are the handler's.
 ///
 /// # Errors
-/// When no event declares one of the tags, so that it would guard nothing.
+/// When the transaction has changes, and no event declares one of the tags, so that it would guard nothing.
 #[inline]
 pub(crate) fn check_required(
     commands: &Commands,
@@ -156,6 +160,11 @@ pub(crate) fn check_required(
 }
 
 fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag, after: Offset) -> Result<(), Fault> {
+    // Perhaps only the event that the handler records in other cases declares the tag. A rejection lacks that event.
+    if staged.events.is_empty() && staged.sends.is_empty() {
+        return Ok(());
+    }
+
     let (name, _) = name_and_value(tag);
     let is_recorded = || staged.events.iter().any(|event| event.tags.contains(tag));
     if !commands.views().may_declare(tag) && !is_recorded() {
@@ -167,8 +176,7 @@ fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag, after: Offset) -> 
     }
 
     // A peer with another release may record an event without the tag, which `guarded_tags` then reports.
-    let has_changes = !staged.events.is_empty() || !staged.sends.is_empty();
-    if has_changes && after > Offset::ZERO && commands.node.peers.is_some() {
+    if after > Offset::ZERO && commands.node.peers.is_some() {
         guarded_tags::note_guard(&commands.node, name, after);
     }
     Ok(())

@@ -4,7 +4,8 @@
 //! queue at that projection. Each then runs with a [hold](super::holds) on its conditions. Effects that were proposed
 //! before the hold can still make that run fail, so the handler keeps its turn until it has an answer.
 //!
-//! A handler in its turn waits for no stream. The effects that its hold delays may therefore keep their permits.
+//! A handler begins its hold after the wait for its turn, and then waits for no stream. The effects that its hold
+//! delays may therefore keep their permits.
 
 use std::time::Duration;
 

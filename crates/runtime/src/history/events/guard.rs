@@ -11,21 +11,22 @@ const VIEW: &str = "history";
 impl Events {
     /// Makes the transaction conflict with each new event that the selection might have. Call this before the read.
     pub(super) async fn guard(&self) -> Result<(), Fault> {
-        // No new event comes before a cursor.
-        if self.is_unguarded || self.before.is_some() {
+        let commands = self.node.commands();
+        let applied = commands.node.journal.applied().get();
+        // No new event comes before a cursor that this node has reached.
+        let is_in_past = self.before.is_some_and(|before| before.offset_upto() <= applied);
+        if self.is_unguarded || is_in_past {
             return Ok(());
         }
-        let commands = self.node.commands();
         if let Some(stream) = &self.selection.stream {
             return note_stream(commands, stream).await;
         }
 
-        let after = commands.node.journal.applied().get();
         let condition = match self.selection.tags.first() {
-            Some(tag) => Condition::TagQuiet { tag: tag.clone(), after },
+            Some(tag) => Condition::TagQuiet { tag: tag.clone(), after: applied },
             None => {
                 let names = self.selection.search().names.into();
-                Condition::EventsQuiet { view: VIEW.into(), names, after }
+                Condition::EventsQuiet { view: VIEW.into(), names, after: applied }
             }
         };
         note_condition(commands, condition);

@@ -13,7 +13,7 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::run::{Rerun, Staged, permanent};
 use super::target::{DeliveryError, SubscriptionTarget};
 use crate::base::work_error::WorkError;
-use crate::command::views::{Contest, Guards, Turn};
+use crate::command::views::{CONTENTION_REMEDY, Contest, Guards, Turn};
 use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
 use crate::subscribers::cursors::progress::SubscriberProgress;
 
@@ -160,7 +160,10 @@ fn plan_rerun(
 
     let runs = earlier.conflicts + 1;
     if earlier.conflicts >= owner.commands.node.limits.reruns {
-        let why = format!("it conflicted with other commands {runs} times in a row");
+        let mut why = format!("it conflicted with other commands {runs} times in a row");
+        if earlier.guards.is_some() {
+            why = format!("{why}. {CONTENTION_REMEDY}");
+        }
         return Err(DeliveryError::Failed(WorkError::plain(why)));
     }
 

@@ -239,7 +239,7 @@ impl UntypedList {
         };
         let caller = self.source.begin_read(&node.commands().node).await?;
         if let Some(view) = self.source.declared.view
-            && !self.source.is_unguarded
+            && caller.needs_guard
         {
             // The reader waits until the indexes have all that the node has applied.
             view.note_read(node.commands().node.journal.applied().get());
