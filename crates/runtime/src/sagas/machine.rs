@@ -247,7 +247,12 @@ impl Machine {
         let function = self.function.as_deref_mut();
         let results = self.run.signals.read(&self.run.sagas, event_waits, saga, function).await?;
         self.attempts.results.extend(results);
-        self.pause_for_missed_events();
+
+        if let Some(blocker) = self.run.signals.blocker.take() {
+            self.block(*blocker);
+        } else if self.may_time_out_child() {
+            Box::pin(self.pause_with_child()).await?;
+        }
         Ok(())
     }
 

@@ -22,12 +22,14 @@
 //!
 //! - [`dropped_events`] tracks the events that may be lost because a saga dropped the `Future` that received them.
 //! - [`dropped_children`] finds an event that was lost with a dropped child saga.
+//! - [`paused_children`] finds the descendants that are paused for an event.
 
 mod causes;
 pub(crate) mod cursors;
 pub(crate) mod dropped_children;
 pub(crate) mod dropped_events;
 pub(crate) mod event_waits;
+pub(crate) mod paused_children;
 pub(crate) mod receipts;
 pub(crate) mod searched;
 pub(crate) mod stranded;

@@ -128,8 +128,6 @@ fn golden() -> Vec<PathBuf> {
         "tables",
         "tenant-names",
         "tenants-before-owners",
-        "tenant-names",
-        "tenants-before-owners",
         "unique-values",
         "view-frames",
     ];

@@ -27,6 +27,9 @@ impl Machine {
         };
         blocker.origin.get_or_insert_default().at_ms = blocked_at_ms;
 
+        if blocker.is_by_event {
+            self.run.saga.note_pause();
+        }
         self.function = None;
         self.run.saga.record.block = Some(blocker);
         self.attempts.clear();

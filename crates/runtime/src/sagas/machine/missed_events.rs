@@ -13,6 +13,7 @@ use catga_core::Fault;
 
 use super::Machine;
 use super::event_wait::EventWait;
+use super::open_steps::awaited_in;
 use crate::sagas::records::event::MissedEvents;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::waits::dropped_children::answer_holds_event;
@@ -66,27 +67,36 @@ impl Machine {
         Ok(())
     }
 
-    /// Pauses the saga if the last read of its signals has found an event in doubt.
-    ///
-    /// It also pauses if a child is paused for such an event, and a timer is due. The timer may end that child, and the
-    /// saga would go on as if the event had never come.
-    pub(super) fn pause_for_missed_events(&mut self) {
-        let paused_child = self.run.signals.paused_child.take();
-        if let Some(blocker) = self.run.signals.blocker.take() {
-            return self.block(*blocker);
+    /// True if the saga has children, and a timer is due.
+    pub(super) fn may_time_out_child(&self) -> bool {
+        if self.run.saga.history.children.is_empty() {
+            return false;
+        }
+        let now = self.run.scheduler.now();
+        self.run.timers(self.function.as_deref()).any(|timer| now.has_reached(timer.due))
+    }
+
+    /// Pauses the saga if an awaited child, or a descendant of one, is paused for an event. A timer may end that child,
+    /// and the saga would go on as if the event had never come.
+    pub(super) async fn pause_with_child(&mut self) -> Result<(), Fault> {
+        let paused = self.run.saga.paused_children(&*self.run.scheduler.node.journal).await?;
+        if paused.is_empty() {
+            return Ok(());
         }
 
-        let Some(step) = paused_child else { return };
-        let now = self.run.scheduler.now();
-        if self.run.timers(self.function.as_deref()).any(|timer| now.has_reached(timer.due)) {
+        let children = &self.run.saga.history.children;
+        let reason = awaited_in(children, self.function.as_deref()).find_map(|step| {
             let plan = &self.run.step(step).plan;
-            let reason = format!(
-                "step `{}` is a child that is paused since it may miss an event, and a timer is due; repair the \
-                 child, and then run `sagas retry`: {}",
-                plan.label(),
-                plan.target
-            );
+            let paused_saga = paused.get(&plan.target)?;
+            Some(format!(
+                "step `{}` is a child that is paused since it may miss an event, or has such a descendant, and a \
+                 timer is due; repair that saga, and then run `sagas retry`: {paused_saga}",
+                plan.label()
+            ))
+        });
+        if let Some(reason) = reason {
             self.block(Blocker::by_event(reason).until_repaired());
         }
+        Ok(())
     }
 }

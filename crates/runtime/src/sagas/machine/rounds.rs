@@ -14,8 +14,8 @@
 //!
 //! | source | knows the events of |
 //! |---|---|
-//! | [receipts](crate::sagas::waits::receipts) in the journal | the later rounds |
-//! | the recorded results of steps | the first round, which cannot know that others follow, and writes no receipts |
+//! | [receipts](crate::sagas::waits::receipts) in the journal | all rounds |
+//! | the recorded results of steps | the sagas that an earlier release has run, which left few receipts |
 //! | [`Claims`] in memory, in this file | the sagas that ask at the same time, before their results are recorded |
 //!
 //! [`next_event`] applies the rule. [`result_search`] searches the recorded results, with the cache in

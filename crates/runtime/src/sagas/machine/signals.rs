@@ -49,8 +49,6 @@ pub(crate) struct Signals {
     pub(super) doubted_children: Vec<u32>,
     /// Set by a read if a wait may miss an event.
     pub(super) blocker: Option<Box<Blocker>>,
-    /// Set by a read to the step of an awaited child that is paused because it may miss an event.
-    pub(super) paused_child: Option<u32>,
 }
 
 /// One wait. The order of the fields keeps the waits for the same event together, with the earliest step first.
@@ -87,7 +85,6 @@ impl Signals {
             times: BTreeMap::new(),
             doubted_children: Vec::new(),
             blocker: None,
-            paused_child: None,
         }
     }
 

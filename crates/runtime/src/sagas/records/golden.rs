@@ -12,6 +12,7 @@ use super::event::{EventCursor, MissedEvents, Plan, RunStart, SagaChange, SagaEv
 use super::record::{Blocker, SagaRecord};
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::command::sends::Cause;
+use crate::sagas::waits::paused_children::PauseNote;
 use crate::sagas::waits::receipts::Receipt;
 use crate::scheduler::failures::Failures;
 
@@ -49,6 +50,8 @@ fn pauses_for_events_and_their_repairs_keep_their_meaning() {
     assert_eq!(RunStart::decode(&b"\x78\x01"[..]).map(|start| start.is_strict), Ok(true));
     assert!(read::<SagaEvent>(b"\xd8\x01\x01").checks_drops);
     assert_eq!(read::<Blocker>(b"\x81\x01\x07\0\0\0\0\0\0\0").request, Some(7));
+    let note = read::<PauseNote>(b"\x0a\x05pay/1\x12\x07order/2");
+    assert_eq!((&*note.saga, &*note.parent), ("pay/1", "order/2"));
 
     let event = EventCursor { offset: 5, version: 2 };
     let missed = MissedEvents::only(event);

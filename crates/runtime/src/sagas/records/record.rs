@@ -128,7 +128,7 @@ pub(crate) struct Blocker {
     /// The [identity](Plan::identity) of the request that `sagas skip` lets run as a separate step.
     #[prost(fixed64, optional, tag = "16")]
     pub(crate) request: Option<u64>,
-    /// True if the saga or its child may miss an event. The parent of such a saga pauses too, rather than time it out.
+    /// True if the saga or its child may miss an event. Its ancestors pause too, rather than time it out.
     #[prost(bool, tag = "17")]
     pub(crate) is_by_event: bool,
     /// The events in question, if `step` is a wait for them.

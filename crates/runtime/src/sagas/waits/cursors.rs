@@ -229,12 +229,12 @@ impl Instance {
     }
 
     /// True unless this saga shares the cursors of a parent.
-    fn is_root(&self) -> bool {
+    pub(super) fn is_root(&self) -> bool {
         self.history.began.family.is_none()
     }
 
     /// `catga.agenda/cursor/FAMILY/`.
-    fn prefix_of_family(&self) -> String {
+    pub(super) fn prefix_of_family(&self) -> String {
         format!("{PREFIX}cursor/{}/", derived_key(self.family()))
     }
 

@@ -2,19 +2,21 @@
 //!
 //! Suppose a command sends itself each month, and begins a saga that waits for a payment. All these sagas belong to one
 //! **chain**, and each month is a **round** of that chain. April's saga may take a payment from March only if no
-//! earlier saga has taken it. So a saga in a **later round** (any but the first) writes a **receipt** when it receives
-//! an event.
+//! earlier saga has taken it. So a saga writes a **receipt** when it receives an event. The first round does that too,
+//! since it cannot know whether others follow, and its steps may be forgotten by then.
 //!
 //! The receipts of a chain are records below `catga.agenda/receipt/STREAM/CHAIN/`:
 //!
-//! - `VERSION` says that a saga has received the event with this version, although the event is older than the saga's
-//!   round. Within the chain, that event then belongs to this saga's [family](super::cursors) alone. A family is a saga
-//!   without a parent, with its descendants.
-//! - `last/NAME` has the last `NAME` event that any later round has received. That round has already checked all
-//!   earlier events, so the next round can begin its search there.
+//! - `own/VERSION` says that a saga has received the event with this version within its own round. Other sagas of that
+//!   round may get it too, but no later round does.
+//! - `VERSION` says that a saga has received the event although it is older than the saga's round. Within the chain,
+//!   that event then belongs to this saga's [family](super::cursors) alone. A family is a saga without a parent, with
+//!   its descendants.
+//! - `last/NAME` has the last `NAME` event that a **later round** (any but the first) has received. That round has
+//!   already checked all earlier events, so the next round can begin its search there.
 //!
-//! A saga of the first round writes no receipts. A receipt is written in the effect that records the result of the
-//! wait. No saga knows when its chain ends, so a receipt stays until its event is forgotten.
+//! A receipt is written in the effect that records the result of the wait. No saga knows when its chain ends, so a
+//! receipt stays until its event is forgotten.
 
 use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::{Journal, KeptFrom};
@@ -41,9 +43,7 @@ pub(crate) struct Receipt {
 impl Instance {
     /// Adds to the next effect the receipts for the `event` that the wait `step` has just received.
     pub(crate) fn write_receipts(&mut self, step: u32, event: EventCursor) {
-        // A round is a later one if it starts after its chain does. The first round starts at the chain's own offset.
-        let later_round = self.chain().filter(|round| round.chain.offset < round.start);
-        let Some(ChainRound { chain, start: round_start }) = later_round else { return };
+        let Some(ChainRound { chain, start: round_start }) = self.chain() else { return };
 
         let plan = &self.history.step(step).plan;
         let receipt = encode(&Receipt { event, family: self.family_hash() });
@@ -53,8 +53,13 @@ impl Instance {
         };
         if event.offset < round_start {
             put(key_of_event(chain, plan, event.version));
+        } else {
+            put(key_of_own_event(chain, plan, event.version));
         }
-        put(last_key(chain, plan));
+        // The first round starts at the chain's own offset.
+        if chain.offset < round_start {
+            put(last_key(chain, plan));
+        }
     }
 
     /// Reads the receipt `key`, and returns its event. `None` if there is no receipt, or if this saga's family wrote
@@ -91,9 +96,14 @@ pub(crate) async fn receipts_before(
     Ok(keys)
 }
 
-/// The key `…/CHAIN/VERSION` of the receipt for one event in the stream of `wait`.
+/// The key `…/CHAIN/VERSION` of the receipt for an event in the stream of `wait` that precedes its receiver's round.
 pub(crate) fn key_of_event(chain: Chain, wait: &Plan, version: u64) -> StreamName {
     StreamName::from_stored(format!("{}{}/{version}", prefix_of(&wait.target), chain.key()))
+}
+
+/// The key `…/CHAIN/own/VERSION` of the receipt for an event within its receiver's round.
+pub(crate) fn key_of_own_event(chain: Chain, wait: &Plan, version: u64) -> StreamName {
+    StreamName::from_stored(format!("{}{}/own/{version}", prefix_of(&wait.target), chain.key()))
 }
 
 /// The key `…/CHAIN/last/NAME` of the receipt that has the chain's last received event. `NAME` is the event name that

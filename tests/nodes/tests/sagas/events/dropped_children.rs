@@ -15,6 +15,8 @@ const REMINDING: u64 = 8;
 const USED: u64 = 9;
 const MARKED: u64 = 10;
 const SLEEPING: u64 = 11;
+const DROPPING: u64 = 12;
+const PARENT_OF_DROPPING: u64 = 13;
 
 async fn send(saga: &Saga, number: u64) -> Reply {
     saga.send(Flow { number }).await
@@ -46,6 +48,12 @@ async fn child(saga: &Saga, number: u64) -> Reply {
             saga.sleep(SECOND).await;
             return ok("");
         }
+        DROPPING => {
+            let both = join(x(), saga.next::<Noted>("y"));
+            select(pin!(both), saga.sleep(MINUTE / 2)).await;
+            x().await?;
+        }
+        PARENT_OF_DROPPING => _ = send(saga, DROPPING).await,
         _ => {}
     }
     Ok(saga.next::<Noted>("y").await?.text)
@@ -178,6 +186,56 @@ fn a_parent_does_not_time_out_a_child_that_is_paused_for_an_event() {
         app.pass(SECOND).await;
         app.saga().retry().await.expect("paused");
         assert_eq!(app.answer().await, ok("b"));
+    });
+}
+
+/// The saga `k` gives `children` a minute.
+async fn impatient(saga: &Saga, number: u64, children: &[u64]) -> Reply {
+    if number > 0 {
+        return child(saga, number).await;
+    }
+    for_a_minute(saga, children).await;
+    REFUSED
+}
+
+#[test]
+fn no_ancestor_times_out_a_paused_child_among_many_or_after_a_takeover() {
+    let functions: [Function; 3] = [
+        function!(|saga, _, number| impatient(saga, number, &[DROPPING]).await),
+        function!(|saga, _, number| impatient(saga, number, &[DROPPING; 17]).await),
+        function!(|saga, _, number| impatient(saga, number, &[PARENT_OF_DROPPING]).await),
+    ];
+    for function in functions {
+        for is_taken_over in [false, true] {
+            run(1, async |host| {
+                let mut app = TestApp::start(&host, function).await;
+                app.begin().await;
+                app.publish("x", "a").await;
+                app.pass(40 * SECOND).await;
+                if is_taken_over {
+                    app.power_cut().await;
+                    app.pass(10 * MINUTE).await;
+                    app.restart().await;
+                }
+                app.assert_blocked(SagaState::Paused, "is a child that is paused").await;
+            });
+        }
+    }
+}
+
+#[test]
+fn a_repaired_child_is_timed_out_as_usual() {
+    let function = function!(|saga, _, number| impatient(saga, number, &[DROPPING]).await);
+    run(1, async |host| {
+        let app = TestApp::start(&host, function).await;
+        app.begin().await;
+        app.publish("x", "a").await;
+        app.pass(40 * SECOND).await;
+        let page = app.node().sagas().list(Some(SagaState::Paused), "", 1).await.expect("listed");
+        let child = page.items.first().expect("the child is paused");
+        let child = app.node().sagas().get(&child.command, &child.key, child.principal.as_deref());
+        child.skip().await.expect("paused");
+        assert_eq!(app.answer().await, REFUSED);
     });
 }
 

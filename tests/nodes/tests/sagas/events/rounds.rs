@@ -83,10 +83,33 @@ fn instalments_outlive_the_steps_of_their_first_rounds_and_leave_no_record() {
             app.pass(10 * MINUTE).await;
         }
         assert_eq!(app.notes().await.concat(), "0123");
-        assert_eq!(receipts(&app, 1).await, 1);
+        // One for each payment, and one that says where the next round begins.
+        assert_eq!(receipts(&app, 1).await, 5);
         change(app.node(), 1, &[End]).await.expect("ended");
         app.pass(10 * MINUTE).await;
         assert_eq!(receipts(&app, 2).await, 0);
+    });
+}
+
+#[test]
+fn each_payment_counts_once_although_the_earlier_rounds_are_forgotten() {
+    run(1, async |host| {
+        let function = function!(|saga, _, number| {
+            saga.sleep(Duration::from_secs(1 + 3600 * number)).await;
+            collect(saga, number).await
+        });
+        let mut app = TestApp::start_with(&host, function, forgetful).await;
+        begin_rounds(&app, 3).await;
+        // The second payment precedes the round that gets it.
+        change(app.node(), 1, &[Fill(2)]).await.expect("paid");
+        for notes in ["0", "01", "01"] {
+            app.pass(HOUR).await;
+            assert_eq!(app.notes().await.concat(), notes);
+            app.restart().await;
+        }
+        change(app.node(), 1, &[Fill(1)]).await.expect("paid");
+        app.pass(MINUTE).await;
+        assert_eq!(app.notes().await.concat(), "012");
     });
 }
 

@@ -42,6 +42,8 @@ enum Order {
     IsPostponed,
     IsFirstRound,
     IsSecondRound,
+    GetsInstalment,
+    AwaitsInstalment,
     GainsStep,
     GainsStepAndIsSkipped,
     ChangesId,
@@ -65,6 +67,10 @@ struct Begin(Order);
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "begin-rounds")]
 struct BeginRounds {}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "begin-instalments")]
+struct BeginInstalments {}
 
 /// Records this number, and postpones a saga.
 #[derive(Command, Serialize, Deserialize)]
@@ -114,6 +120,13 @@ impl Shop {
         Ok(())
     }
 
+    async fn begin_instalments(&self, _: BeginInstalments, tx: &mut Tx) -> Answer<()> {
+        tx.append(posted("due", 8));
+        tx.send(Begin(Order::GetsInstalment));
+        tx.send(Begin(Order::AwaitsInstalment)).after(PATIENCE);
+        Ok(())
+    }
+
     async fn edit(&self, Edit(number): Edit, tx: &mut Tx) -> Answer<()> {
         tx.append(posted("edited", number));
         tx.send(Order::IsPostponed).key("IsPostponed").after(PATIENCE).named("review");
@@ -157,6 +170,11 @@ impl Shop {
                 number_in(saga, "billed").await?
             }
             Order::IsSecondRound => number_in(saga, "billed").await?,
+            Order::GetsInstalment => number_in(saga, "due").await?,
+            Order::AwaitsInstalment => {
+                number_in(saga, "packed").await?;
+                number_in(saga, "due").await?
+            }
             Order::GainsStep | Order::GainsStepAndIsSkipped => {
                 if self.is_later_release {
                     saga.run("check", || async { Answer::<u32>::Ok(0) }).await?;
@@ -230,12 +248,14 @@ async fn write_with_first_release(dir: &Path) {
     node.send(Edit(4)).await.expect("sent");
     node.send(Edit(5)).await.expect("postponed");
     node.send(BeginRounds {}).await.expect("sent");
+    node.send(BeginInstalments {}).await.expect("sent");
 
     accept(&saga_of(&node, Order::DropsEventAndIsAccepted)).await;
     skip(&saga_of(&node, Order::DropsEventAndIsSkipped)).await;
     for order in [Order::DropsChild, Order::IsFirstRound] {
         until_in(&saga_of(&node, order), SagaState::Paused).await;
     }
+    until_in(&saga_of(&node, Order::AwaitsInstalment), SagaState::Waiting).await;
     node.shutdown().await;
 }
 
@@ -271,7 +291,7 @@ async fn stored_sagas_keep_their_pauses_their_repairs_and_the_events_of_next_all
     for (order, why) in PAUSED {
         until_paused(&saga_of(&node, order), why).await;
     }
-    for event in [posted("packed", 2), posted("paid", 3), posted("closed", 0)] {
+    for event in [posted("packed", 2), posted("paid", 3), posted("due", 9), posted("closed", 0)] {
         node.publish(event).await.expect("recorded");
     }
 
@@ -299,6 +319,8 @@ async fn stored_sagas_keep_their_pauses_their_repairs_and_the_events_of_next_all
         (Order::IsPostponed, 5),
         (Order::IsFirstRound, 6),
         (Order::IsSecondRound, 6),
+        (Order::GetsInstalment, 8),
+        (Order::AwaitsInstalment, 9),
         (Order::GainsStep, 7),
         (Order::GainsStepAndIsSkipped, 7),
         (Order::ChangesId, 7),

@@ -5,7 +5,7 @@
 //! - A *chain* is all work that goes back to one first cause. Each repetition of that work is a *round*.
 //! - An event from before a saga's round is *early* for that saga.
 //! - A *family* is a saga without a parent, with its descendants.
-//! - A *receipt*, in the journal, says that a saga of a later round has received an event.
+//! - A *receipt*, in the journal, says that a saga has received an event.
 //! - A *claim*, in memory, says which family was offered an event first.
 
 use catga_core::{Fault, Offset, RecordedEvent};
@@ -13,15 +13,16 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use super::before_start::OF_OTHER_APPLICATION;
 use super::postponed::POSTPONED;
 use super::result_search::TakenByOther;
+use crate::command::admission::former_keys;
 use crate::command::sends::{Chain, RemoteCause};
 use crate::sagas::machine::event_wait::{EventWait, NextEvent};
 use crate::sagas::records::event::{EventCursor, MissedEvents};
 use crate::sagas::records::record::Blocker;
-use crate::sagas::waits::receipts::{key_of_event, last_key};
+use crate::sagas::waits::receipts::{key_of_event, key_of_own_event, last_key};
 
-/// Why a wait may miss an event, and how a program prevents that.
-const OF_FORGOTTEN_ROUND: &str = "another saga of its chain may have received it long ago; give each round its own \
-                                  stream, or raise `limits.ended_sagas` above the time between two rounds";
+/// Why a wait may miss an event.
+const OF_FORGOTTEN_ROUND: &str =
+    "another saga of its chain may have received it before Catga was upgraded";
 
 impl EventWait<'_> {
     /// The next event for this wait. It searches at least up to the offset `end`.
@@ -117,7 +118,7 @@ impl EventWait<'_> {
             let applied = journal.applied().get();
             let unclaimed_upto = *claims.unclaimed_upto.lock().get_or_insert(applied);
             let taken = if is_early {
-                Box::pin(self.search_results(chain, &event.name, applied)).await?
+                Box::pin(self.check_early_event(chain, &event.name)).await?
             } else if self.cursor.offset < unclaimed_upto.0 {
                 // The saga gets an event of its own round, unless a later round has taken it as an early event.
                 let key = key_of_event(chain, self.plan(), self.cursor.version);
@@ -145,6 +146,30 @@ impl EventWait<'_> {
             }
         }
         Ok(NextEvent::Absent)
+    }
+
+    /// Finds out whether another family of `chain` has received the early event at the cursor.
+    async fn check_early_event(
+        &self,
+        chain: Chain,
+        event_name: &str,
+    ) -> Result<TakenByOther, Fault> {
+        let journal = &*self.node.journal;
+        let plan = self.plan();
+        let version = self.cursor.version;
+        for key in [key_of_own_event(chain, plan, version), key_of_event(chain, plan, version)] {
+            if self.saga.foreign_receipt(journal, key).await?.is_some() {
+                return Ok(TakenByOther::Yes);
+            }
+        }
+
+        // Earlier releases wrote no receipt for most events.
+        let upgraded_at = former_keys::marked_at(journal).await?;
+        let upgraded_at = upgraded_at.unwrap_or_else(|| journal.applied().get());
+        if self.cursor.offset > upgraded_at.0 {
+            return Ok(TakenByOther::No);
+        }
+        self.search_results(chain, event_name, upgraded_at).await
     }
 
     /// Passes over the event at the cursor, which another saga of `chain` has received, may have received, or has

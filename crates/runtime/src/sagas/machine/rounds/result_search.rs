@@ -1,9 +1,9 @@
 //! Searches the recorded results of all sagas, to learn whether another saga of a chain has received an event.
 //!
 //! A *chain* is all work that goes back to one first cause, and each repetition of that work is a *round*; see the
-//! [parent module](super). Later rounds write a receipt record for the events that they receive, but the first round
-//! does not. Its `Completed` events are the only trace of what it has received. The search is bounded, and retention
-//! may have forgotten those events. So the answer can be "unknown".
+//! [parent module](super). Earlier releases wrote no receipt for most events, so their `Completed` events are the only
+//! trace of what a saga has received. The search is bounded, and retention may have forgotten those events. So the
+//! answer can be "unknown".
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, KeptFrom};

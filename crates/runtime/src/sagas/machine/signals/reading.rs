@@ -18,14 +18,14 @@ use super::searching::AwaitedEvent;
 use super::{Signals, WaitKey, matcher_of};
 use crate::base::job_error::JobError;
 use crate::command::catalog::AttemptResult;
-use crate::command::stored::{read, unreadable};
+use crate::command::stored::unreadable;
 use crate::sagas::machine::attempts::UnrecordedResult;
 use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::records::upcast::current_result;
 use crate::sagas::replay::function::Function;
-use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRecord, SagaRuntime, SagaState};
+use crate::sagas::{EventWaits, PREFIX, SagaId, SagaRuntime, SagaState};
 
 /// The number of events in one page, when the journal is scanned for changed streams.
 const PAGE: usize = 64;
@@ -84,14 +84,9 @@ impl Signals {
             let has_outcome = saga.history.outcome.is_some();
             // Skip a child that still has a record, since it has not ended. While the function runs, also skip a child
             // that it does not await. Its answer is left for later, when this function or a new release may ask for it.
-            if let Some((_, record)) = read::<SagaRecord>(journal, id.stream()).await? {
-                let is_awaited = function.as_deref().is_some_and(|function| function.awaits(step));
-                if is_awaited && record.block.is_some_and(|block| block.is_by_event) {
-                    self.paused_child = Some(step);
-                }
-                continue;
-            }
-            if !(has_outcome || self.probe(step, function.as_deref_mut())) {
+            if journal.record(id.stream()).await?.is_some()
+                || !(has_outcome || self.probe(step, function.as_deref_mut()))
+            {
                 continue;
             }
 

@@ -1,0 +1,96 @@
+//! Lets a saga find the descendants that are paused for an event, so that it does not time them out.
+//!
+//! A pause records no event and wakes no parent. So such a child leaves a [`PauseNote`] among the
+//! [records of its family](super::cursors), and each ancestor finds all notes with one read, however many children it
+//! has. A note stays until the root removes those records, so only the saga's own record says whether it is still
+//! paused.
+
+use std::collections::BTreeMap;
+
+use catga_core::{Fault, StreamName};
+use catga_journal::Journal;
+use prost::Message;
+
+use crate::command::stored::{derived_key, encode, read};
+use crate::sagas::records::instance::Instance;
+use crate::sagas::{SagaId, SagaRecord};
+use crate::scheduler::listing::RecordScan;
+
+/// The record which says that a child has paused for an event. Both fields are job names.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct PauseNote {
+    #[prost(string, tag = "1")]
+    pub(crate) saga: String,
+    #[prost(string, tag = "2")]
+    pub(crate) parent: String,
+}
+
+impl Instance {
+    /// If this saga is a child, adds its note to the next effect.
+    pub(crate) fn note_pause(&mut self) {
+        if !self.is_root()
+            && let Some(parent) = self.history.began.parent.clone()
+        {
+            let saga = self.id.job().to_owned();
+            let key = self.prefix_of_pauses() + &derived_key(&saga);
+            self.pending.put(StreamName::from_stored(key), encode(&PauseNote { saga, parent }));
+        }
+    }
+
+    /// Maps each child that is paused for an event, or has such a descendant, to the paused saga.
+    pub(crate) async fn paused_children(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<BTreeMap<String, String>, Fault> {
+        let prefix = self.prefix_of_pauses();
+        let mut scan = RecordScan::new(journal, &prefix, "");
+        let mut paused = BTreeMap::new();
+        while let Some(found) = scan.next::<PauseNote>().await? {
+            let note = found.record;
+            if is_still_paused(journal, &note).await?
+                && let Some(child) = self.child_above(journal, &note).await?
+            {
+                paused.insert(child, note.saga);
+            }
+        }
+        Ok(paused)
+    }
+
+    /// The child of this saga that has written `note`, or is an ancestor of its writer.
+    async fn child_above(
+        &self,
+        journal: &dyn Journal,
+        note: &PauseNote,
+    ) -> Result<Option<String>, Fault> {
+        let mut child = note.saga.clone();
+        let mut parent = note.parent.clone();
+        while parent != self.id.job() {
+            // The root has no parent, and may be costly to load.
+            if parent == self.family() {
+                return Ok(None);
+            }
+            let loaded = Self::load(journal, &SagaId::of_job(&parent)).await?;
+            let grandparent = loaded.and_then(|saga| saga.history.began.parent);
+            let Some(grandparent) = grandparent else { return Ok(None) };
+            child = std::mem::replace(&mut parent, grandparent);
+        }
+        Ok(Some(child))
+    }
+
+    /// `catga.agenda/cursor/FAMILY/paused/`.
+    fn prefix_of_pauses(&self) -> String {
+        self.prefix_of_family() + "paused/"
+    }
+}
+
+/// Also true while a new owner retries the saga, since that usually ends in the same pause.
+async fn is_still_paused(journal: &dyn Journal, note: &PauseNote) -> Result<bool, Fault> {
+    let id = SagaId::of_job(&note.saga);
+    let Some((_, record)) = read::<SagaRecord>(journal, id.stream()).await? else {
+        return Ok(false);
+    };
+    Ok(match record.block {
+        Some(block) => block.is_by_event,
+        None => record.retried_block_ms != 0,
+    })
+}
