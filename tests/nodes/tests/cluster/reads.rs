@@ -24,6 +24,13 @@ struct GetReport {
 #[command(name = "report.print", reply = u64)]
 struct PrintReport;
 
+/// Its handler takes no `Tx`. It pauses, and then counts the additions in the history.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "report.audit", reply = usize)]
+struct Audit {
+    pause_ms: u64,
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Items(u64);
 
@@ -51,6 +58,12 @@ impl Reports {
 
     async fn print(&self, _command: PrintReport) -> Answer<u64> {
         Ok(self.items.read(|items| items.0)?)
+    }
+
+    async fn audit(&self, command: Audit) -> Answer<usize> {
+        tokio::time::sleep(ms(command.pause_ms)).await;
+        let added = self.node.get()?.events().of::<StockAdded>();
+        Ok(added.page(10).await?.events.len())
     }
 }
 
@@ -86,6 +99,22 @@ fn each_kind_of_read_at_a_lagging_node_sees_the_newest_write() {
         add_unseen().await;
         let page = lagging.events().of::<StockAdded>().page(10).await.expect("it is read");
         assert_eq!(page.events.len(), 5);
+    });
+}
+
+#[test]
+fn a_read_in_a_command_sees_a_write_that_follows_the_start_of_its_handler() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let [first, lagging, _third] = cluster.start_all(shop).await;
+        let add_unseen = async {
+            host.sleep(ms(50)).await;
+            cluster.log().set_lagging(1, true);
+            first.send(add("a")).await.expect("it is added");
+        };
+        let audit = async { lagging.send(Audit { pause_ms: 1000 }).await };
+        let (count, ()) = join(audit, add_unseen).await;
+        assert_eq!(count, Ok(1));
     });
 }
 

@@ -18,13 +18,14 @@ impl Views {
         !node.is_confirmed() || !self.are_at(node.journal.applied().get())
     }
 
-    /// Waits until the views have each acknowledged write. Returns the reads of the code that runs next.
-    pub(crate) async fn catch_up(&self, node: &NodeContext) -> Result<Reads, Fault> {
+    /// Waits until the views have each acknowledged write.
+    ///
+    /// The other reads of the code still wait for themselves: unlike a query, it may write or call out before it reads.
+    pub(crate) async fn catch_up(&self, node: &NodeContext) -> Result<(), Fault> {
         if !node.is_confirmed() {
             node.confirm_read(node.limits.deadline).await?;
         }
-        self.reach_applied(node).await?;
-        Ok(Reads::confirmed_on(node))
+        self.reach_applied(node).await
     }
 
     /// Waits for at most `limits.visible_wait` until the views have all that `node` has applied now.

@@ -94,15 +94,14 @@ pub(crate) async fn handle(
     if target.records() {
         return handle_with_tx(owner, target, event, attempt, rerun).await;
     }
-    let mut reads = Reads::Unconfirmed;
     if subscription.views.must_catch_up(&commands.node) {
-        reads = Box::pin(subscription.views.catch_up(&commands.node)).await.map_err(|fault| {
+        Box::pin(subscription.views.catch_up(&commands.node)).await.map_err(|fault| {
             // Postponed, since the next event would wait for the same leader and views.
             let error = WorkError::from(fault);
             DeliveryError::Postponed { wait: work.failed(&error), error, has_called: false }
         })?;
     }
-    let delivery = reads.scope(target.deliver(event, owner.origin(event), attempt, None));
+    let delivery = target.deliver(event, owner.origin(event), attempt, None);
     subscription.attempt(commands, work, event, attempt, delivery).await?;
     Ok(None)
 }

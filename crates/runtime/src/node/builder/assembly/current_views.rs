@@ -33,21 +33,20 @@ impl<M: Request> Dispatch<M> for WithCurrentViews<M> {
         };
 
         slot.start(cx, || async move {
-            let reads = match Box::pin(self.views.catch_up(&node)).await {
-                Ok(reads) => reads,
-                Err(fault) => return Err(Failure::Fault(fault)),
-            };
+            if let Err(fault) = Box::pin(self.views.catch_up(&node)).await {
+                return Err(Failure::Fault(fault));
+            }
 
             // This `async` block occupies `slot`, so the handler needs its own.
             let mut unstarted_call = Some((message, envelope));
             let mut handler_slot = pin!(Slot::new());
-            let answer = poll_fn(|cx| match unstarted_call.take() {
+            poll_fn(|cx| match unstarted_call.take() {
                 Some((message, envelope)) => {
                     self.handler.start(message, envelope, handler_slot.as_mut(), cx)
                 }
                 None => handler_slot.as_mut().poll(cx).expect("a pending call is in its slot"),
-            });
-            reads.scope(answer).await
+            })
+            .await
         })
     }
 }
