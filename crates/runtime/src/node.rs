@@ -66,7 +66,7 @@ use catga_config::Settings;
 use catga_core::{
     Command, Contract, Event, Fault, Message, NodeName, Outcome, Position, Query, Registry,
 };
-use catga_host::{Host, Task};
+use catga_host::{Host, Task, timeout};
 use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
@@ -149,6 +149,8 @@ pub(crate) struct NodeInner {
     pub(crate) views: HashMap<TypeId, Views>,
     /// The views of all services. While all are current, a read need not look up those of its service.
     pub(crate) all_views: Views,
+    /// True if a command without a `Tx` may read a projection without a wait, so that `publish` must wait instead.
+    pub(crate) has_unwaiting_reader: bool,
     pub(crate) commands: Arc<Commands>,
     /// Runs the commands that peers forward.
     pub(crate) remote_handlers: RemoteHandlers,
@@ -278,7 +280,15 @@ impl Node {
                 // The event is certainly not recorded, so it is no side effect after all.
                 catga_core::count_side_effects(-1);
             }
-        })
+        })?;
+
+        if self.0.has_unwaiting_reader {
+            let context = &self.0.context;
+            let folded = self.0.projections.reach(context.journal.applied().get());
+            // The event is recorded, so a projection that lags is no failure of this call.
+            let _ = timeout(&*context.host, context.limits.visible_wait, folded).await;
+        }
+        Ok(())
     }
 
     /// Returns a client of the contract `C`, which may be a service.

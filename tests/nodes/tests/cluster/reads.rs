@@ -119,6 +119,21 @@ fn a_read_in_a_command_sees_a_write_that_follows_the_start_of_its_handler() {
 }
 
 #[test]
+fn a_command_of_the_only_service_sees_a_published_event() {
+    run(1, async |host| {
+        let builder = Catga::builder().host(host);
+        let builder = builder
+            .service(|wiring| Reports { node: wiring.node_handle(), items: wiring.projection() });
+        let node = builder.start().await.expect("it starts");
+        for count in 1..=20 {
+            let added = StockAdded { shelf: "a".to_owned(), amount: 1 };
+            node.publish(added).await.expect("it is recorded");
+            assert_eq!(node.send(PrintReport).await, Ok(count));
+        }
+    });
+}
+
+#[test]
 fn a_view_outside_of_its_service_is_current_after_a_catch_up() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);

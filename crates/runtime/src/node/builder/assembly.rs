@@ -77,8 +77,10 @@ pub(crate) struct Assembly {
     /// The handler of each message type. Until the journal is open, it has only the plain handlers, that is, those that
     /// take no `Tx` and are not sagas.
     pub(crate) registry: Registry,
-    /// Makes each command without a `Tx` wait for the projections of its service, if they may lag on this node.
+    /// Makes each command without a `Tx` wait for the projections of its service. The start applies and removes these
+    /// wrappers only if the projections may lag on this node.
     pub(crate) projection_readers: Vec<WrapHandler>,
+    /// How many services the builder has added.
     pub(crate) service_count: usize,
     /// Registers the handlers that take a `Tx`, once the journal is open.
     pub(crate) durable: Vec<RegisterDurable>,

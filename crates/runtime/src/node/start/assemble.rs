@@ -66,6 +66,7 @@ impl Assembly {
             remote_handlers,
             views: self.views,
             all_views,
+            has_unwaiting_reader: !self.projection_readers.is_empty(),
             commands,
             projections: Projections(self.wiring.projectors),
             tables: Tables(self.wiring.tables),
@@ -129,8 +130,8 @@ impl Assembly {
         metrics: &Metrics,
         remote_handlers: &mut RemoteHandlers,
     ) -> Jobs {
-        // A command is answered once the views of its service have it. So the only service of a single node has nothing
-        // to wait for.
+        // The only service of a single node has nothing to wait for, which keeps its commands fast: a command, an append
+        // and a publication are answered once its views have them.
         let views_may_lag = commands.node.peers.is_some() || self.service_count > 1;
         let registry = &mut self.registry;
         if views_may_lag {
