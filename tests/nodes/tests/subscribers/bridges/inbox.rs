@@ -204,6 +204,7 @@ fn a_message_that_a_topic_has_twice_counts_once_also_across_a_restart() {
         assert_eq!(wait_until_counted(&node, 3).await, [1, 2, 4]);
         let letters = wait_until_letters(&node, IN, 1).await;
         assert!(letters[0].error.contains("an earlier message had its id"), "{letters:?}");
+        assert!(letters[0].error.contains("add `.ignore_ids()`"), "{letters:?}");
         retry(&node, IN, &letters[0]).await;
         assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 4, 3]);
     });

@@ -349,6 +349,9 @@ impl Intake<'_> {
         let watch = commands.node.error_texts.watch();
         let key_writes = failed.encrypt(commands)?;
         failed.error = match error {
+            OTHER_CONTENT if !self.target.inbox.relies_on_ids => format!(
+                "{name}: {error}; if its producer reuses ids, add `.ignore_ids()` to the inbox, and retry this"
+            ),
             NO_ID | LOOPING | OTHER_CONTENT => format!("{name}: {error}"),
             // Any other error may quote the body, and so personal data.
             _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
