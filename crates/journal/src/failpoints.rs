@@ -246,7 +246,7 @@ impl Failpoint {
 
     /// The failpoints that the simulator can inject. The tests of `catga-raft` detect the failpoints that are in
     /// no list.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 50] = [
         Self::AckBeforeSync,
         Self::VoteAroundAppends,
         Self::TornTailAccepted,

@@ -76,9 +76,13 @@ impl Applications {
         Links(self.imports.iter().map(|import| import.link.clone()).collect())
     }
 
-    /// True if this node belongs to a shard, and no key leads `command` to one of its shards.
+    /// True if this node belongs to a shard, and no key leads the program's `command` to one of its shards.
     pub(crate) fn lacks_shard_key(&self, command: &str) -> bool {
         let Some(own) = &self.shard else { return false };
+        // The commands of Catga itself concern the cluster of one shard.
+        if command.starts_with("catga.") {
+            return false;
+        }
         let is_of_contract =
             |(name, group): &(&str, String)| *name == command && group == own.shards.name();
         !self.sharded.iter().any(is_of_contract)

@@ -14,8 +14,7 @@ use crate::openapi::operation::Operation;
 /// That covers a `local` command, and an imported one, whose callee keeps the keys of each calling shard apart.
 pub(super) fn shard_faults(operation: &Operation, node: &Node, faults: &mut Vec<String>) {
     let Operation { method, path, message, .. } = operation;
-    // The commands of Catga itself concern the cluster of one shard.
-    if operation.is_command && !message.starts_with("catga.") && node.lacks_shard_key(message) {
+    if operation.is_command && node.lacks_shard_key(message) {
         faults.push(format!(
             "{method} {path}: a retry at another shard would run `{message}` again. Add the command to the contract \
              of the shards, with `.key(…)` in place of `.local::<…>()`. If it is imported, serve a saga of that \

@@ -31,11 +31,7 @@ impl NodeInner {
     }
 
     fn check_keyed_on_shard(&self, command: &str) -> Result<(), Fault> {
-        // The commands of Catga itself concern the cluster of one shard.
-        if !CurrentCall::is_at_any_shard()
-            || command.starts_with("catga.")
-            || !self.applications.lacks_shard_key(command)
-        {
+        if !CurrentCall::is_at_any_shard() || !self.applications.lacks_shard_key(command) {
             return Ok(());
         }
         Err(Fault::internal(format!(
