@@ -112,7 +112,7 @@ fn a_read_in_a_command_sees_a_write_that_follows_the_start_of_its_handler() {
             cluster.log().set_lagging(1, true);
             first.send(add("a")).await.expect("it is added");
         };
-        let audit = async { lagging.send(Audit { pause_ms: 1000 }).await };
+        let audit = lagging.send(Audit { pause_ms: 1000 });
         let (count, ()) = join(audit, add_unseen).await;
         assert_eq!(count, Ok(1));
     });

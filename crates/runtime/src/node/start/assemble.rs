@@ -130,8 +130,8 @@ impl Assembly {
         metrics: &Metrics,
         remote_handlers: &mut RemoteHandlers,
     ) -> Jobs {
-        // The only service of a single node has nothing to wait for, which keeps its commands fast: a command, an append
-        // and a publication are answered once its views have them.
+        // The only service of a single node has nothing to wait for, which keeps its commands fast: a command, an
+        // append and a publication are answered once its views have them.
         let views_may_lag = commands.node.peers.is_some() || self.service_count > 1;
         let registry = &mut self.registry;
         if views_may_lag {
