@@ -46,9 +46,9 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
+pub use context::{EnteredLink, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId};
 #[doc(hidden)]
-pub use context::{TxRead, TxReads, TxReadsOf, ViewId};
+pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,

@@ -31,7 +31,7 @@ pub use self::store::{
 };
 pub use self::value::{SqlValue, ToSqlValue};
 use crate::{
-    EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent, TxReads,
+    EventVisitor, Fault, FaultCode, FoldError, Page, Paged, Quarantined, RecordedEvent, TxLink,
     ViewId, ViewSet,
 };
 
@@ -113,6 +113,7 @@ pub struct Table<T> {
     noted_as: ViewSet,
     /// None if its reads add no condition to a transaction.
     guard: Option<ViewId>,
+    link: TxLink,
     projection: PhantomData<fn() -> T>,
 }
 
@@ -160,6 +161,7 @@ impl<T: TableProjection> Table<T> {
             is_read_incomplete: false,
             noted_as,
             guard: None,
+            link: TxLink::NONE,
             projection: PhantomData,
         }
     }
@@ -368,10 +370,10 @@ impl<T: TableProjection> Table<T> {
         // A retry may store the missing rows while the query runs, and the query may wait for a new dead letter.
         self.check_complete()?;
         let reading = match self.guard {
-            Some(view) if TxReads::are_collected() => self.reader.guarded_query(query, view),
+            Some(view) if self.link.is_guarding() => self.reader.guarded_query(query, view),
             _ => self.reader.query(query),
         };
-        let rows = reading.await?;
+        let rows = self.link.scope(reading).await?;
         self.check_complete()?;
         Ok(rows)
     }
@@ -393,7 +395,7 @@ impl<T: TableProjection> Table<T> {
 
 impl<T> Clone for Table<T> {
     fn clone(&self) -> Self {
-        Self { reader: self.reader.clone(), ..*self }
+        Self { reader: self.reader.clone(), link: self.link.clone(), ..*self }
     }
 }
 

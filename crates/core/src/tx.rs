@@ -239,8 +239,8 @@ impl Tx {
     /// that can change the decision.
     ///
     /// A tag narrows only the views that fold an event which declares it, and there not the events with other tags. It
-    /// also covers the reads of a spawned task, which are otherwise not guarded, if that task uses the read models,
-    /// clients or node handle of the handler's service.
+    /// also covers the reads of a task that shares the read models, clients or node handle of the handler's service
+    /// through an `Arc`. Otherwise only a task with its own clone of them is guarded.
     ///
     /// The transaction fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {

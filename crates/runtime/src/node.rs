@@ -22,6 +22,7 @@
 //!
 //! What the HTTP server and the peers use:
 //! - [`serving`] passes the listener and the signal handler to the server.
+//! - [`current_views`] lets an authenticator read projections.
 //! - [`pass_records`] stores the dashboard's login passes, and [`route_keys`] checks the idempotency keys of routes.
 //! - [`peer_requests`] handles all requests of other nodes, among them the [`questions`] that need no leader.
 
@@ -31,6 +32,7 @@ pub(crate) mod call;
 pub(crate) mod causation;
 pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
+mod current_views;
 mod dispatch;
 mod features;
 #[cfg(test)]
@@ -81,6 +83,7 @@ use self::serving::Serving;
 use crate::applications::Applications;
 use crate::base::context::NodeContext;
 use crate::base::metrics::Metrics;
+use crate::base::reads::Reads;
 use crate::command::forward::RemoteHandlers;
 use crate::command::peer_effects::PeerEffects;
 use crate::command::views::Views;
@@ -225,14 +228,14 @@ impl Node {
     /// its command is refused unless it has a [key](crate::CallOptions::key). Prefer `tx.send` there.
     #[inline]
     pub fn send<M: Command>(&self, command: M) -> Sending<'_, M> {
-        Sending::new(&self.0, command, self.is_in_tx())
+        Sending::new(&self.0, command, &self.1)
     }
 
     /// Sends a query to its handler; await the result for the answer. It sees each acknowledged write, unless it has
     /// another [level](Asking::level).
     #[inline]
     pub fn ask<M: Query>(&self, query: M) -> Asking<'_, M> {
-        Asking::new(&self.0, query)
+        Asking::new(&self.0, query, &self.1.link)
     }
 
     /// Publishes an event from outside a transaction. A handler with a `Tx` is refused, and uses `tx.append`.
@@ -260,7 +263,8 @@ impl Node {
         catga_core::count_side_effects(1);
 
         if E::EPHEMERAL {
-            return self.0.registry.publish(&event).await.map_err(|errors| {
+            let delivered = Reads::unwatched().scope(self.0.registry.publish(&event));
+            return delivered.await.map_err(|errors| {
                 let reasons: Vec<_> = errors.iter().map(ToString::to_string).collect();
                 let message = format!(
                     "{} subscribers of `{}` failed: {}",
@@ -294,8 +298,8 @@ impl Node {
     /// Waits until this node and its projections have everything that any node has acknowledged before this call. In a
     /// cluster, it costs a round trip to the leader.
     ///
-    /// Only a `View` that is read outside of its service's handlers needs this, as in a task that a handler has spawned.
-    /// Other reads wait by themselves.
+    /// Only a `View` needs this: in an axum handler, which is refused the read otherwise, and in a task or a tower
+    /// layer of the program. Other reads wait by themselves.
     ///
     /// # Errors
     /// When no leader confirms that within `limits.deadline`, a projection lags, or the node is shutting down.
@@ -305,9 +309,9 @@ impl Node {
     pub async fn catch_up(&self) -> Result<(), Fault> {
         let context = &self.0.context;
         context.current_journal().await?;
-        let projections = self.0.projections.0.iter().map(|projector| projector.folded.clone());
-        let projections = Views::new(projections.collect());
-        projections.reach_applied(context).await
+        self.projection_views().reach_applied(context).await?;
+        Reads::note_caught_up();
+        Ok(())
     }
 
     /// The name of the node (`NODE_ID`).

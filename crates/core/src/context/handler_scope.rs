@@ -52,7 +52,7 @@ impl HandlerScope {
     /// Takes what the handler has read outside of its `Tx`.
     #[inline]
     pub fn take_reads(&mut self) -> TxReads {
-        std::mem::take(&mut self.reads)
+        self.reads.finish()
     }
 }
 

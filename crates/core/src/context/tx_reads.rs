@@ -1,11 +1,14 @@
 //! Collects what a handler with a [`Tx`](crate::Tx) reads outside of it, also through the queries that it asks. The
-//! runtime turns these reads into conditions.
+//! runtime turns these reads into conditions. [`link`] adds the reads of the tasks that the handler spawns.
+
+mod link;
 
 use std::cell::{Cell, RefCell};
 use std::mem::take;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+pub use self::link::{EnteredLink, TaskReads, TxLink};
 use crate::{Condition, Offset, ViewSet};
 
 /// A read is compared with this many earlier ones, so that a loop over a few views takes no memory.
@@ -67,6 +70,8 @@ pub enum TxRead {
         /// The condition that the read would still give the same result.
         condition: Condition,
     },
+    /// The reads through the handles that the handler has cloned. They take its place when the run ends.
+    OfTasks(TaskReads),
 }
 
 impl TxRead {
@@ -76,11 +81,13 @@ impl TxRead {
             return;
         }
         STATE.set(State::Filled);
-        READS.with_borrow_mut(|reads| {
-            if !reads.iter().rev().take(COMPARED).any(|earlier| earlier.covers(&self)) {
-                reads.push(self);
-            }
-        });
+        READS.with_borrow_mut(|reads| self.add_to(reads));
+    }
+
+    fn add_to(self, reads: &mut Vec<Self>) {
+        if !reads.iter().rev().take(COMPARED).any(|earlier| earlier.covers(&self)) {
+            reads.push(self);
+        }
     }
 
     /// True if the condition of this read implies that of `other`.
@@ -110,10 +117,20 @@ impl TxReads {
         TxReadsOf { reads: Self::default(), future }
     }
 
-    /// The reads, oldest first.
+    /// The reads.
     #[inline]
     pub fn as_slice(&self) -> &[TxRead] {
         &self.0
+    }
+
+    /// Ends the run, and returns its reads with those that its tasks have made so far.
+    #[inline]
+    pub(super) fn finish(&mut self) -> Self {
+        let mut all = Vec::new();
+        if !self.0.is_empty() {
+            link::flatten(take(&mut self.0), &mut all);
+        }
+        Self(all)
     }
 
     /// Adds the reads of `poll`. An outer handler does not get them, since they guard this transaction.
@@ -176,7 +193,7 @@ impl<F: Future> Future for TxReadsOf<F> {
         let future = this.future;
         let reads = this.reads;
         let polled = reads.collect(|| future.poll(cx));
-        polled.map(|output| (output, take(reads)))
+        polled.map(|output| (output, reads.finish()))
     }
 }
 

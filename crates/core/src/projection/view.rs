@@ -10,7 +10,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use super::Projection;
 use crate::{
     Answer, DecodeError, EncodeError, Fault, FaultCode, FoldError, Offset, Position, RecordedEvent,
-    ViewId, ViewSet,
+    TxLink, ViewId, ViewSet,
 };
 
 /// How long a read waits for a running fold. The reader blocks its thread meanwhile.
@@ -63,7 +63,12 @@ pub struct View<P> {
     guard: Option<ViewId>,
     /// True if reads are allowed while the projection lacks events.
     is_read_incomplete: bool,
+    link: TxLink,
+    check: CheckRead,
 }
+
+/// Precedes each read of the projection with this name, and may refuse it.
+type CheckRead = fn(&str) -> Result<(), Fault>;
 
 impl<P: Projection> View<P> {
     /// A view of `value`, for tests.
@@ -73,13 +78,26 @@ impl<P: Projection> View<P> {
 
     /// A view of the state in `cell`.
     pub fn over(cell: Arc<ViewCell<P>>) -> Self {
-        Self { cell, noted_as: ViewSet::default(), guard: None, is_read_incomplete: false }
+        Self {
+            cell,
+            noted_as: ViewSet::default(),
+            guard: None,
+            is_read_incomplete: false,
+            link: TxLink::NONE,
+            check: |_| Ok(()),
+        }
     }
 
     /// The same view, whose reads are noted under `id`; called by the runtime.
     #[doc(hidden)]
     pub fn noted_as(self, id: ViewId) -> Self {
         Self { noted_as: id.set(), guard: Some(id), ..self }
+    }
+
+    /// The same view, which calls `check` before each read; called by the runtime.
+    #[doc(hidden)]
+    pub fn checked_by(self, check: CheckRead) -> Self {
+        Self { check, ..self }
     }
 
     /// The same view, whose reads add no condition to a transaction. Use it if the decision stays right whatever
@@ -118,8 +136,9 @@ impl<P: Projection> View<P> {
     ///
     /// # Errors
     /// A fault if the projection is quarantined or [incomplete](Self::even_if_incomplete), or a fold has not returned
-    /// for a second.
+    /// for a second. In an axum handler, a fault unless it has awaited `node.catch_up()` or is within `read_locally`.
     pub fn read<R>(&self, read: impl FnOnce(&P) -> R) -> Result<R, Fault> {
+        (self.check)(P::NAME)?;
         let cell = &*self.cell;
         let state = cell.state.try_read().or_else(|| cell.wait_for_state());
         let Some(state) = state.filter(|_| cell.is_whole()) else {
@@ -130,6 +149,7 @@ impl<P: Projection> View<P> {
         }
         self.noted_as.note_read();
         if let Some(guard) = self.guard {
+            let _entered = self.link.enter();
             guard.note_read(cell.offset());
         }
         let _reading = Reading(IS_READING.replace(true));
@@ -139,7 +159,7 @@ impl<P: Projection> View<P> {
 
 impl<P> Clone for View<P> {
     fn clone(&self) -> Self {
-        Self { cell: self.cell.clone(), ..*self }
+        Self { cell: self.cell.clone(), link: self.link.clone(), ..*self }
     }
 }
 

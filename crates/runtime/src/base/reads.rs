@@ -38,6 +38,33 @@ pub fn read_locally<F: Future>(reads: F) -> impl Future<Output = F::Output> {
     Reads::Local.scope(reads)
 }
 
+/// Polls an axum handler of the program, whose reads of a `View` are refused until it has caught up.
+#[doc(hidden)]
+pub fn in_axum_handler<F: Future>(handler: F) -> impl Future<Output = F::Output> {
+    Reads::AxumHandler.scope(handler)
+}
+
+/// Precedes each read of a `View`, which cannot wait.
+pub(crate) fn check_view_read(projection: &str) -> Result<(), Fault> {
+    let reads = CURRENT.get();
+    // The node has waited for the views before it has started a `Tx` or an attempt within the request.
+    if !reads.watches_views() || CallSite::current() != CallSite::Other {
+        return Ok(());
+    }
+    if reads == Reads::Trial {
+        CURRENT.set(Reads::TrialWithView);
+        return Ok(());
+    }
+    let message = format!(
+        "an axum handler reads the projection `{projection}`, which may lack acknowledged writes; write \
+         `node.catch_up().await?` before the read, or ask a query. If stale data will do, read within \
+         `catga::read_locally`"
+    );
+    // The handler may drop the fault.
+    tracing::error!("{message}");
+    Err(Fault::internal(message))
+}
+
 /// What the call that this thread polls has decided about its reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reads {
@@ -51,9 +78,32 @@ pub(crate) enum Reads {
     Session,
     /// The reads may be stale.
     Local,
+    /// As `Unconfirmed`, in an axum handler. It cannot run twice, so a read of a `View` is refused.
+    AxumHandler,
+    /// As `Unconfirmed`, in code that runs again if it has read a stale `View`.
+    Trial,
+    /// Such code has read a `View`.
+    TrialWithView,
 }
 
 impl Reads {
+    /// True if a read of a `View` is refused or noted.
+    #[inline]
+    pub(crate) fn watches_views(self) -> bool {
+        matches!(self, Self::AxumHandler | Self::Trial)
+    }
+
+    /// The reads of this thread, for code whose reads of a `View` need no check.
+    pub(crate) fn unwatched() -> Self {
+        let reads = CURRENT.get();
+        if reads.watches_views() { Self::Unconfirmed } else { reads }
+    }
+
+    /// Lets the current call read each `View` from now on.
+    pub(crate) fn note_caught_up() {
+        CURRENT.set(Self::unwatched());
+    }
+
     #[inline]
     pub(crate) fn confirmed_on(node: &NodeContext) -> Self {
         Self::Confirmed(std::ptr::from_ref(node).addr())
@@ -101,13 +151,22 @@ pin_project_lite::pin_project! {
     }
 }
 
+impl<F> ReadsScope<F> {
+    /// The reads as the last poll has left them.
+    pub(crate) fn reads(&self) -> Reads {
+        self.reads
+    }
+}
+
 impl<F: Future> Future for ReadsScope<F> {
     type Output = F::Output;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let reads = *this.reads;
-        reads.enter(|| this.future.poll(cx))
+        let _outer = OuterReads(CURRENT.replace(*this.reads));
+        let polled = this.future.poll(cx);
+        *this.reads = CURRENT.get();
+        polled
     }
 }
 

@@ -62,7 +62,7 @@ impl Views {
     }
 
     /// The offset of the reachable view that is furthest behind `applied`. The conditions of `tx.require` begin there
-    /// at the latest, so that they also cover the reads of a spawned task.
+    /// at the latest, so that they also cover the reads of a task that shares an `Arc`.
     ///
     /// A quarantined view is left out: it rejects reads, and its offset would make each such effect conflict forever.
     pub(crate) fn slowest(&self, applied: Offset) -> Offset {

@@ -21,13 +21,13 @@ mod selection;
 use std::sync::Arc;
 
 use catga_core::{
-    Context, Event, Fault, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp,
+    Context, Event, Fault, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp, TxLink,
 };
 use catga_host::BoxFuture;
 
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
-pub(crate) use self::past_state::{DELIVERY_WITH_TX, caller_has_tx, fold_one, fold_upto};
+pub(crate) use self::past_state::{fold_one, fold_upto};
 use self::selection::{EventKind, Selection};
 use crate::HistoryCursor;
 use crate::base::context::{NodeContext, check_incarnation};
@@ -57,6 +57,7 @@ pub struct Events {
     is_unguarded: bool,
     /// True if a page does not wait for the acknowledged events.
     is_local: bool,
+    link: TxLink,
 }
 
 /// A page of events, with the cursor of the next page.
@@ -74,7 +75,7 @@ pub struct EventPage {
 
 impl Events {
     /// Selects all events that the tenant of the current call may read.
-    pub(crate) fn all(node: Arc<dyn Running>) -> Self {
+    pub(crate) fn all(node: Arc<dyn Running>, link: TxLink) -> Self {
         let selection = Selection::default();
         let scope = TenantScope::current();
         Self {
@@ -87,6 +88,7 @@ impl Events {
             has_operators_tags: false,
             is_unguarded: false,
             is_local: false,
+            link,
         }
     }
 

@@ -55,7 +55,7 @@ impl Node {
     /// # }
     /// ```
     pub fn events(&self) -> Events {
-        Events::all(self.0.clone())
+        Events::all(self.0.clone(), self.1.link.clone())
     }
 
     /// Appends `events` to their stream without a handler, all of them or none. They must belong to one stream.
@@ -121,7 +121,7 @@ impl Node {
 
     /// As [`state`](Self::state), by the name of the stream.
     pub fn state_named<A: Aggregate>(&self, stream: StreamName) -> StateHistory<A> {
-        StateHistory::new(self.0.clone(), stream)
+        StateHistory::new(self.0.clone(), stream, self.1.link.clone())
     }
 
     /// Reads the current aggregates `A` from outside of a service, as in a test or an axum handler.
@@ -131,7 +131,8 @@ impl Node {
     pub fn states<A: Aggregate>(&self) -> States<A> {
         let declared = DeclaredStates::find::<A>(&self.0.states).cloned();
         let node: Arc<dyn Running> = self.0.clone();
-        States::new(Late::of(&node), declared.unwrap_or_else(DeclaredStates::without_indexes::<A>))
+        let declared = declared.unwrap_or_else(DeclaredStates::without_indexes::<A>);
+        States::new(Late::of(&node), declared, self.1.link.clone())
     }
 
     /// The saga that the command `C` has begun under the idempotency key `key`, in the tenant of the current call.

@@ -15,6 +15,7 @@
 //! - [`slots`] opens the stores at a start, and decides which of them can be used.
 //! - [`indexer`] chooses the generation that answers, and replaces it after damage or a new executable.
 //! - [`reader`] reads pages and counts for [`states`](super::states).
+//! - [`walk_start`] lets a cursor name the end of a range of times at which its pages begin.
 //!
 //! `docs/reference/index-rules.md` has the rules that users rely on.
 
@@ -25,6 +26,7 @@ mod indexer;
 mod layout;
 pub(super) mod reader;
 mod slots;
+pub(super) mod walk_start;
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use std::any::TypeId;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::{Aggregate, Fault, Index, StreamKey, StreamName, TxReads, ViewId, read_state};
+use catga_core::{Aggregate, Fault, Index, StreamKey, StreamName, TxLink, ViewId, read_state};
 
 pub use self::list::List;
 use super::indexes::reader::Caller;
@@ -19,7 +19,6 @@ use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 use crate::command::views::note_stream;
-use crate::history::events::caller_has_tx;
 
 /// Reads the current states of the aggregate `A`: one by its key, or a [`List`] by an index.
 ///
@@ -83,6 +82,7 @@ struct StateSource {
     scope: Option<TenantScope>,
     is_unguarded: bool,
     accepts_incomplete: bool,
+    link: TxLink,
 }
 
 /// What all [`States`] of one aggregate share on a node.
@@ -106,20 +106,21 @@ impl DeclaredStates {
 }
 
 impl<A: Aggregate> States<A> {
-    pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates) -> Self {
+    pub(crate) fn new(node: Late<dyn Running>, declared: DeclaredStates, link: TxLink) -> Self {
         let source = StateSource {
             node,
             declared,
             scope: None,
             is_unguarded: false,
             accepts_incomplete: false,
+            link,
         };
         Self { source, aggregate: PhantomData }
     }
 
     /// States without a node, for a test of a service's other handlers. Each read fails with `starting`.
     pub fn detached() -> Self {
-        Self::new(Late::unset(), DeclaredStates::without_indexes::<A>())
+        Self::new(Late::unset(), DeclaredStates::without_indexes::<A>(), TxLink::NONE)
     }
 
     /// Reads the aggregate of the stream `key`; none if the stream does not exist or has ended.
@@ -136,8 +137,8 @@ impl<A: Aggregate> States<A> {
         let commands = node.commands();
         let caller = self.source.begin_read(&commands.node).await?;
         commands.node.copied.check_own(&stream)?;
-        if !self.source.is_unguarded && TxReads::are_collected() {
-            Box::pin(note_stream(commands, &stream)).await?;
+        if caller.needs_guard {
+            self.source.link.scope(Box::pin(note_stream(commands, &stream))).await?;
         }
 
         // The first condition is constant, so that a program without indexes does not contain their code.
@@ -203,10 +204,9 @@ impl StateSource {
         node.check_tenant(scope.tenant())?;
 
         node.before_read().await?;
-        let has_tx = caller_has_tx();
         Ok(Caller {
             scope,
-            needs_guard: !self.is_unguarded && has_tx,
+            needs_guard: !self.is_unguarded && self.link.is_guarding(),
             accepts_incomplete: self.accepts_incomplete,
         })
     }

@@ -3,7 +3,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::State;
+use axum::http::Request;
+use axum::http::request::Parts;
 use catga::history::At;
+use catga::http::{AuthenticationError, Authenticator, Principal, Routes};
 use catga::prelude::*;
 use catga::{Builder, FaultCode, NodeHandle, ReadLevel, read_locally};
 use catga_host::Host;
@@ -11,6 +17,7 @@ use catga_testkit::{VirtualHost, run};
 use catga_tests::shop::{Runs, Shelf, StockAdded, Sum, add, stock};
 use catga_tests::{TestCluster, fault, leader, ms, name};
 use futures_util::future::{join, join_all};
+use tower::ServiceExt;
 
 /// Pauses, and then asks for the [`Sum`].
 #[derive(Query, Serialize, Deserialize)]
@@ -89,18 +96,22 @@ fn each_kind_of_read_at_a_lagging_node_sees_the_newest_write() {
     });
 }
 
+/// As [`shop`], and puts the view of [`Reports`] into `shared`.
+fn lending_shop(number: usize, shared: &Arc<OnceLock<View<Items>>>) -> Builder {
+    let lent = Arc::clone(shared);
+    stock(&name(number), &Runs::default()).service(move |wiring| Reports {
+        node: wiring.node_handle(),
+        items: lent.get_or_init(|| wiring.projection()).clone(),
+    })
+}
+
 #[test]
 fn a_view_outside_of_its_service_is_current_after_a_catch_up() {
     run(1, async |host| {
         let cluster = TestCluster::in_memory(&host);
         let first = cluster.start(0, shop(0)).await;
         let shared = Arc::new(OnceLock::<View<Items>>::new());
-        let lent = Arc::clone(&shared);
-        let builder = stock(&name(1), &Runs::default()).service(move |wiring| Reports {
-            node: wiring.node_handle(),
-            items: lent.get_or_init(|| wiring.projection()).clone(),
-        });
-        let lagging = cluster.start(1, builder).await;
+        let lagging = cluster.start(1, lending_shop(1, &shared)).await;
         cluster.log().set_lagging(1, true);
         first.send(add("a")).await.expect("it is added");
 
@@ -108,6 +119,117 @@ fn a_view_outside_of_its_service_is_current_after_a_catch_up() {
         let view = shared.get().expect("the service is built");
         assert_eq!(view.read(|items| items.0).expect("it is read"), 1);
     });
+}
+
+/// Admits the header `x-buyer` only while the shop has exactly one item.
+struct WhileOneItem(View<Items>);
+
+impl Authenticator for WhileOneItem {
+    async fn authenticate(
+        &self,
+        request: &Parts,
+    ) -> Result<Option<Principal>, AuthenticationError> {
+        if !request.headers.contains_key("x-buyer") {
+            return Ok(None);
+        }
+        match self.0.read(|items| items.0)? {
+            1 => Ok(Some(Principal::new("ann"))),
+            _ => Err(AuthenticationError::invalid("the sale is closed")),
+        }
+    }
+}
+
+/// The status and the body of the response to `request`.
+async fn respond(router: &Router, request: axum::http::request::Builder) -> (u16, String) {
+    let request = request.body(Body::empty()).expect("a request");
+    let response = router.clone().oneshot(request).await.expect("a response");
+    let status = response.status().as_u16();
+    let body = to_bytes(response.into_body(), usize::MAX).await.expect("a body");
+    (status, String::from_utf8_lossy(&body).into_owned())
+}
+
+#[test]
+fn an_authenticator_sees_the_newest_write_in_a_view_and_only_then_needs_a_quorum() {
+    run(1, async |host| {
+        let cluster = TestCluster::in_memory(&host);
+        let first = cluster.start(0, shop(0)).await;
+        let shared = Arc::default();
+        let lagging = cluster.start(1, lending_shop(1, &shared)).await;
+        let _third = cluster.start(2, shop(2)).await;
+        let view = shared.get().expect("the service is built").clone();
+        let page = |path| Router::new().route(path, axum::routing::get(|| async { "welcome" }));
+        let routes = Routes::new("Shop").callers(WhileOneItem(view));
+        let routes = routes.merge(page("/sale")).merge_open(page("/about"));
+        let router = routes.into_router(lagging).expect("routes");
+        let buy = async || respond(&router, Request::get("/sale").header("x-buyer", "ann")).await.0;
+
+        for status in [200, 401] {
+            cluster.log().set_lagging(1, true);
+            first.send(add("a")).await.expect("it is added");
+            assert_eq!(buy().await, status);
+        }
+
+        cluster.isolate(1);
+        assert_eq!(buy().await, 503);
+        assert_eq!(respond(&router, Request::get("/about")).await.0, 200);
+    });
+}
+
+#[test]
+fn an_axum_handler_reads_a_view_only_after_a_catch_up_or_locally() {
+    async fn count(node: Node, view: View<Items>, way: &str) -> Result<u64, Fault> {
+        let read = || view.read(|items| items.0);
+        match way {
+            "caught-up" => {
+                node.catch_up().await?;
+                tokio::task::yield_now().await;
+                read()
+            }
+            "local" => read_locally(async { read() }).await,
+            "command" => node.send(PrintReport).await.map_err(Failure::into_fault),
+            _ => read(),
+        }
+    }
+
+    for is_alone in [false, true] {
+        run(1, async |host| {
+            let cluster = TestCluster::in_memory(&host);
+            let shared = Arc::default();
+            let builder = lending_shop(1, &shared);
+            let (writer, reader) = if is_alone {
+                let node = builder.host(host.clone()).start().await.expect("it starts");
+                (node.clone(), node)
+            } else {
+                (cluster.start(0, shop(0)).await, cluster.start(1, builder).await)
+            };
+            let view = shared.get().expect("the service is built").clone();
+            let handler = move |State(node): State<Node>, way: String| async move {
+                match count(node, view, &way).await {
+                    Ok(items) => items.to_string(),
+                    Err(fault) => fault.message().to_owned(),
+                }
+            };
+            let own = Router::new().route("/items", axum::routing::post(handler));
+            let router = Routes::new("Shop").merge(own).into_router(reader).expect("routes");
+            let items = async |way: &'static str| {
+                let request = Request::post("/items").body(Body::from(way)).expect("a request");
+                let response = router.clone().oneshot(request).await.expect("a response");
+                let body = to_bytes(response.into_body(), usize::MAX).await.expect("a body");
+                String::from_utf8_lossy(&body).into_owned()
+            };
+
+            assert_eq!(items("local").await, "0");
+            for (way, expected) in [("caught-up", "1"), ("command", "2")] {
+                if !is_alone {
+                    cluster.log().set_lagging(1, true);
+                }
+                writer.send(add("a")).await.expect("it is added");
+                assert_eq!(items(way).await, expected, "{way}");
+            }
+            let refusal = items("at-once").await;
+            assert!(refusal.contains("`node.catch_up().await?`"), "{refusal}");
+        });
+    }
 }
 
 #[test]

@@ -79,7 +79,9 @@ impl Register {
 enum Lookup {
     Query(Client<Register>),
     QueryWithoutTag(Client<Register>),
-    QueryInTask(Client<Register>),
+    /// The task shares the client, and so has no clone of its own.
+    QueryInTask(Arc<Client<Register>>),
+    QueryOnThreadWithoutTag(Client<Register>),
     /// A table that the service has not got from its wiring.
     Borrowed(Table<Labels>),
     Nothing,
@@ -108,8 +110,15 @@ impl Desk {
                 client.ask(query).await.map_err(Failure::into_fault)?
             }
             Lookup::QueryInTask(client) => {
-                let client = client.clone();
+                let client = Arc::clone(client);
                 let asked = tokio::spawn(async move { client.ask(query).await });
+                asked.await.expect("it ends").map_err(Failure::into_fault)?
+            }
+            Lookup::QueryOnThreadWithoutTag(client) => {
+                let client = client.clone();
+                let runtime = tokio::runtime::Handle::current();
+                let asked =
+                    tokio::task::spawn_blocking(move || runtime.block_on(client.ask(query)));
                 asked.await.expect("it ends").map_err(Failure::into_fault)?
             }
             Lookup::Borrowed(table) => is_in(table, &label).await?,
@@ -118,7 +127,7 @@ impl Desk {
         if !matches!(self.0, Lookup::Nothing) {
             release(&label);
         }
-        if !matches!(self.0, Lookup::QueryWithoutTag(_)) {
+        if !matches!(self.0, Lookup::QueryWithoutTag(_) | Lookup::QueryOnThreadWithoutTag(_)) {
             tx.require(Tag::new("label", &label));
         }
         match is_claimed {
@@ -197,8 +206,14 @@ async fn a_query_of_another_service_is_guarded_without_a_tag() {
 
 #[tokio::test]
 async fn require_covers_a_query_in_a_spawned_task() {
-    let node = start(|n, _| Lookup::QueryInTask(n.client())).await;
+    let node = start(|n, _| Lookup::QueryInTask(Arc::new(n.client()))).await;
     assert_second_claims_are_refused(node, "task").await;
+}
+
+#[tokio::test]
+async fn a_query_on_a_blocking_thread_is_guarded_without_a_tag() {
+    let node = start(|n, _| Lookup::QueryOnThreadWithoutTag(n.client())).await;
+    assert_second_claims_are_refused(node, "thread").await;
 }
 
 #[tokio::test]

@@ -116,11 +116,17 @@ struct Book {
     places: u32,
     reading: Reading,
     required: Option<String>,
+    /// True if the handler reads in a task that it spawns.
+    is_spawned: bool,
 }
 
 impl Book {
     fn by(reading: Reading) -> Self {
-        Self { seat: 0, course: 1, places: PLACES, reading, required: None }
+        Self { seat: 0, course: 1, places: PLACES, reading, required: None, is_spawned: false }
+    }
+
+    fn spawned(self) -> Self {
+        Self { is_spawned: true, ..self }
     }
 
     fn requiring(self, tag: &str) -> Self {
@@ -150,6 +156,7 @@ impl Janitor {
     }
 }
 
+#[derive(Clone)]
 struct School {
     courses: States<Course>,
     seats: States<Seat>,
@@ -195,11 +202,17 @@ impl School {
 impl School {
     async fn book(&self, cmd: Book, tx: &mut Tx) -> Answer<Option<u32>> {
         self.runs.fetch_add(1, Ordering::Relaxed);
-        let Book { seat, course, places, reading, required } = cmd;
+        let Book { seat, course, places, reading, required, is_spawned } = cmd;
         if let Some(tag) = required {
             tx.require(Tag::from_stored(tag));
         }
-        let taken = self.taken(course, reading).await?;
+        let taken = if is_spawned {
+            let school = self.clone();
+            let task = tokio::spawn(async move { school.taken(course, reading).await });
+            task.await.expect("it ends")?
+        } else {
+            self.taken(course, reading).await?
+        };
         // Concurrent commands all read before the first one commits.
         tokio::time::sleep(ms(2)).await;
         if taken >= places {
@@ -245,6 +258,7 @@ fn no_kind_of_read_overbooks_a_course() {
         Reading::History,
     ] {
         assert_eq!(race(Book::by(reading)), 3, "{reading:?}");
+        assert_eq!(race(Book::by(reading).spawned()), 3, "{reading:?} in a task");
     }
 }
 
@@ -257,6 +271,7 @@ fn an_unguarded_read_adds_no_condition() {
         Reading::UnguardedHistory,
     ] {
         assert!(race(Book::by(reading)) > 3, "{reading:?}");
+        assert!(race(Book::by(reading).spawned()) > 3, "{reading:?} in a task");
     }
 }
 

@@ -116,7 +116,7 @@ impl Authentication {
     {
         Self::with_node(move |node| {
             let authenticator = ClonedForEachRequest { authenticate, node: node.clone() };
-            Ok(ProgramVerifier { authenticator, host: Arc::clone(node.host()) })
+            Ok(ProgramVerifier { authenticator, node: node.clone() })
         })
     }
 
@@ -129,7 +129,7 @@ impl Authentication {
 
 impl<A: Authenticator> From<A> for Authentication {
     fn from(authenticator: A) -> Self {
-        Self::new(|host| Ok(ProgramVerifier { authenticator, host: Arc::clone(host) }))
+        Self::with_node(|node| Ok(ProgramVerifier { authenticator, node: node.clone() }))
     }
 }
 

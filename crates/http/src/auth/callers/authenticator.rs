@@ -1,11 +1,10 @@
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
 use catga_core::{
     CatchPanic, DomainError, Failure, Fault, RejectionKind, SideEffects, count_side_effects,
 };
-use catga_host::{BoxFuture, Host, timeout};
+use catga_host::{BoxFuture, timeout};
 use catga_runtime::Node;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
@@ -40,7 +39,8 @@ const AUTHENTICATION_WAIT: Duration = Duration::from_secs(10);
 ///
 /// # Contract
 /// 1. It returns `None` only if the request has no credential of its kind. A wrong credential is an error.
-/// 2. It answers within 10 s, and may be called again for a request whose response is still being streamed.
+/// 2. It answers within 10 s, and may be called again for the same request: while its response is being streamed, and
+///    if it has read a `View` that may have lacked an acknowledged write.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot authenticate callers",
     note = "write `async fn(request: &Parts) -> Result<Option<Principal>, AuthenticationError>`; give a \
@@ -180,11 +180,15 @@ impl From<AuthenticationError> for AccessError {
 }
 
 /// Runs the program's code that finds a caller. It may panic, or take too long.
-pub(super) async fn run_authenticator(
-    host: &dyn Host,
-    caller: impl Future<Output = Result<Option<Principal>, AuthenticationError>>,
-) -> Result<Found, AccessError> {
-    let found = timeout(host, AUTHENTICATION_WAIT, CatchPanic::new(caller));
+pub(super) async fn run_authenticator<F>(
+    node: &Node,
+    find_caller: impl Fn() -> F,
+) -> Result<Found, AccessError>
+where
+    F: Future<Output = Result<Option<Principal>, AuthenticationError>>,
+{
+    let caller = async { node.with_current_views(find_caller).await? };
+    let found = timeout(&**node.host(), AUTHENTICATION_WAIT, CatchPanic::new(caller));
     let (found, effects) = SideEffects::of(found).await;
     // Its calls may be repeated, by its contract.
     count_side_effects(-effects);
@@ -201,7 +205,7 @@ pub(super) async fn run_authenticator(
 /// Runs an authenticator of the program.
 pub(super) struct ProgramVerifier<A> {
     pub(super) authenticator: A,
-    pub(super) host: Arc<dyn Host>,
+    pub(super) node: Node,
 }
 
 impl<A: Authenticator> Verifier for ProgramVerifier<A> {
@@ -212,8 +216,8 @@ impl<A: Authenticator> Verifier for ProgramVerifier<A> {
     ) -> BoxFuture<'a, Result<Found, AccessError>> {
         Box::pin(async move {
             throttle()?;
-            let caller = async { self.authenticator.authenticate(request).await };
-            run_authenticator(&*self.host, caller).await
+            let find_caller = move || async move { self.authenticator.authenticate(request).await };
+            run_authenticator(&self.node, find_caller).await
         })
     }
 

@@ -58,9 +58,10 @@ impl Verifier for SchemeVerifier {
                 return Ok(Found::Nothing);
             };
             throttle()?;
-            let caller =
-                async { (self.check)(self.node.clone(), token.to_owned()).await.map(Some) };
-            run_authenticator(&**self.node.host(), caller).await
+            let find_caller = move || async move {
+                (self.check)(self.node.clone(), token.to_owned()).await.map(Some)
+            };
+            run_authenticator(&self.node, find_caller).await
         })
     }
 

@@ -12,10 +12,11 @@ use crate::base::reads::Reads;
 impl Views {
     /// True if code of the service must [`catch_up`](Self::catch_up) before it runs.
     pub(crate) fn must_catch_up(&self, node: &NodeContext) -> bool {
-        if !self.has_projection || Reads::current(node) == Reads::Local {
+        let reads = Reads::current(node);
+        if !self.has_projection || reads == Reads::Local {
             return false;
         }
-        !node.is_confirmed() || !self.are_at(node.journal.applied().get())
+        reads.watches_views() || !node.is_confirmed() || !self.are_at(node.journal.applied().get())
     }
 
     /// Waits until the views have each acknowledged write. Returns the reads of the code that runs next.

@@ -1,8 +1,8 @@
 //! Works out which views each service can reach, while the node is built.
 //!
 //! A service reaches its own views, and those of every service that it can ask through a client. With a `NodeHandle` it
-//! reaches all views. No read of a spawned task is noted, so `tx.require` assumes that such a task has read the slowest
-//! of these views.
+//! reaches all views. A task's read through a shared `Arc` is not noted, so `tx.require` assumes that such a task has
+//! read the slowest of these views.
 
 use std::any::TypeId;
 use std::collections::HashMap;

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, TxReads};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_journal::{EventScan, PAGE_BYTES, Search};
 
 use super::{EventPage, Events};
@@ -42,8 +42,8 @@ impl Events {
             tenants.admit_listing(&self.scope)?;
         }
         let limit = limit.clamp(1, PAGE_EVENTS);
-        if TxReads::are_collected() {
-            Box::pin(self.guard()).await?;
+        if self.link.is_guarding() {
+            self.link.scope(Box::pin(self.guard())).await?;
         }
 
         let mut range = self.range()?;

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, CallSite, Condition, EventMeta, Fault, FaultCode, FoldError, Offset,
-    Position, RecordedEvent, StreamName, Timestamp, TxReads, panic_message,
+    Aggregate, Boundary, Condition, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
+    RecordedEvent, StreamName, Timestamp, TxLink, panic_message,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;
@@ -22,12 +22,6 @@ use crate::command::views::note_condition;
 
 /// The number of events per read.
 const PAGE: usize = 1000;
-
-tokio::task_local! {
-    /// Set while a subscriber with a `Tx` runs. [`CallSite`] cannot tell that: it is `Attempt` for every delivery, send
-    /// and saga step, with or without a `Tx`.
-    pub(crate) static DELIVERY_WITH_TX: ();
-}
 
 /// The states that an aggregate has had. [`Node::state`](crate::Node::state) returns it.
 #[must_use = "nothing is read before `at`"]
@@ -42,6 +36,7 @@ struct StreamHistory {
     stream: StreamName,
     /// By default the tenant of the call that has created the [`StateHistory`].
     scope: TenantScope,
+    link: TxLink,
 }
 
 /// Folds the next event into a state that the caller keeps.
@@ -155,8 +150,8 @@ pub enum StateError {
 }
 
 impl<A: Aggregate> StateHistory<A> {
-    pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
-        let history = StreamHistory { node, stream, scope: TenantScope::current() };
+    pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName, link: TxLink) -> Self {
+        let history = StreamHistory { node, stream, scope: TenantScope::current(), link };
         Self { history, aggregate: PhantomData }
     }
 
@@ -229,7 +224,8 @@ impl StreamHistory {
 
         let last_page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
         let newest = last_page.events.into_iter().next();
-        if TxReads::are_collected() {
+        if self.link.is_guarding() {
+            let _entered = self.link.enter();
             self.guard(at, newest.as_ref().map(|event| &event.meta));
         }
         let Some(newest) = newest else {
@@ -330,11 +326,6 @@ impl At {
             Self::Latest => true,
         }
     }
-}
-
-/// True if the current code is a handler or a subscriber that has a `Tx`.
-pub(crate) fn caller_has_tx() -> bool {
-    CallSite::current() == CallSite::Transaction || DELIVERY_WITH_TX.try_with(|()| ()).is_ok()
 }
 
 /// Folds one event. A panic in the aggregate's method becomes a fault.

@@ -11,12 +11,13 @@ use std::sync::Arc;
 
 use catga_core::{
     Aggregate, Contract, ContractList, IndexName, Message, Projection, Table, TableBackend,
-    TableProjection, TypeMap, View, ViewCell, ViewId,
+    TableProjection, TxLink, TypeMap, View, ViewCell, ViewId,
 };
 use catga_journal::Watermark;
 
 use crate::base::late::Late;
 use crate::base::message_type::MessageType;
+use crate::base::reads::check_view_read;
 use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
 use crate::command::releases::{EventSchemas, NameCollisions};
@@ -143,7 +144,7 @@ impl Wiring {
     pub fn states<A: Aggregate>(&mut self) -> States<A> {
         self.aggregate::<A>();
         let declared = self.declare_states::<A>();
-        States::new(self.running.clone(), declared)
+        States::new(self.running.clone(), declared, TxLink::NONE)
     }
 
     /// Returns what all [`States`] of `A` share. The first call creates it, with the indexer if `A` has indexes.
@@ -199,13 +200,14 @@ impl Wiring {
         self.projectors.push(projector);
 
         self.reach.add_view(&folded);
-        let view = View::over(cell).noted_as(self.views.add(KnownView {
-            name: P::NAME.into(),
-            events: DeclaredEvents::of(P::EVENTS, P::visit_events),
-            folded: Some(folded.clone()),
-            lacks,
-            gaps: None,
-        }));
+        let view =
+            View::over(cell).checked_by(check_view_read).noted_as(self.views.add(KnownView {
+                name: P::NAME.into(),
+                events: DeclaredEvents::of(P::EVENTS, P::visit_events),
+                folded: Some(folded.clone()),
+                lacks,
+                gaps: None,
+            }));
         self.shared_views.insert::<P, _>((view.clone(), folded));
         view
     }

@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, Query, ReadLevel};
+use catga_core::{Answer, Context, Query, ReadLevel, TxLink};
 
 use crate::CallOptions;
 use crate::base::reads::Reads;
@@ -22,6 +22,7 @@ pin_project_lite::pin_project! {
         is_level_named: bool,
         // Set at the first poll, if the handler can start without a wait.
         reads: Option<Reads>,
+        link: &'a TxLink,
         #[pin]
         call: CallFuture<'a, M>,
     }
@@ -29,18 +30,20 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Query> Asking<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a NodeInner, message: M) -> Self {
+    pub(crate) fn new(node: &'a NodeInner, message: M, link: &'a TxLink) -> Self {
         Self {
             level: Some(M::LEVEL),
             is_level_named: M::NAMES_LEVEL,
             reads: None,
+            link,
             call: CallFuture::new(node, message, None),
         }
     }
 
     /// A query that the shard with this `number` must answer.
     pub(crate) fn of_shard(node: &'a NodeInner, message: M, number: u16) -> Self {
-        let mut asking = Self::new(node, message);
+        static UNLINKED: TxLink = TxLink::NONE;
+        let mut asking = Self::new(node, message, &UNLINKED);
         asking.call.envelope_mut().shard = Some(number);
         asking
     }
@@ -81,6 +84,7 @@ impl<M: Query> Future for Asking<'_, M> {
             }
             *this.level = this.reads.is_none().then_some(level);
         }
+        let _entered = this.link.enter();
         match *this.reads {
             Some(reads) => reads.enter(|| this.call.poll(cx)),
             None => this.call.poll_waiting(cx, this.level),

@@ -4,28 +4,32 @@
 //! again, and would charge again. So it may only make calls that have an idempotency key. The rule also holds for
 //! subscribers with a `Tx`, and for the layers, queries and commands without a `Tx` that run within either.
 
-use catga_core::{CallSite, Context, Fault};
+use catga_core::{CallSite, Context, Fault, TxLink};
 
 /// Remembers that a handle to the node was taken or cloned within a `Tx`.
 ///
 /// A spawned task has none of the handler's thread-local state, but it needs a handle of its own. So the handle carries
 /// the rule into that task. A handle that the task reaches through an `Arc` is not cloned, and so has no mark.
-pub(crate) struct TxMark(bool);
+pub(crate) struct TxMark {
+    is_marked: bool,
+    /// Lets the reads of that task guard the transaction.
+    pub(crate) link: TxLink,
+}
 
 impl TxMark {
-    pub(crate) const NONE: Self = Self(false);
+    pub(crate) const NONE: Self = Self { is_marked: false, link: TxLink::NONE };
 
     /// True if a call through the marked handle belongs to one run of a handler with a `Tx`.
     #[inline]
     pub(crate) fn is_in_tx(&self) -> bool {
-        self.0 || CallSite::has_tx()
+        self.is_marked || CallSite::has_tx()
     }
 }
 
 impl Clone for TxMark {
     #[inline]
     fn clone(&self) -> Self {
-        Self(self.is_in_tx())
+        Self { is_marked: self.is_in_tx(), link: self.link.clone() }
     }
 }
 

@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
 use std::time::Duration;
 
-use catga_core::{Answer, Command, Context, Replied};
+use catga_core::{Answer, Command, Context, Replied, TxLink};
 
 use crate::CallOptions;
 use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
-use crate::node::call::in_tx::{is_keyed, unkeyed_command};
+use crate::node::call::in_tx::{TxMark, is_keyed, unkeyed_command};
 
 pin_project_lite::pin_project! {
     /// A command that is not sent yet: set [options](CallOptions) and await it for the answer.
@@ -21,6 +21,7 @@ pin_project_lite::pin_project! {
     pub struct Sending<'a, M: Command> {
         // True if a handler with a `Tx` makes the call.
         is_in_tx: bool,
+        link: &'a TxLink,
         #[pin]
         call: CallFuture<'a, M>,
     }
@@ -28,8 +29,12 @@ pin_project_lite::pin_project! {
 
 impl<'a, M: Command> Sending<'a, M> {
     #[inline]
-    pub(crate) fn new(node: &'a NodeInner, message: M, is_in_tx: bool) -> Self {
-        Self { is_in_tx, call: CallFuture::new(node, message, None) }
+    pub(crate) fn new(node: &'a NodeInner, message: M, mark: &'a TxMark) -> Self {
+        Self {
+            is_in_tx: mark.is_in_tx(),
+            link: &mark.link,
+            call: CallFuture::new(node, message, None),
+        }
     }
 
     /// Returns the answer together with the id and position of the command.
@@ -72,6 +77,7 @@ impl<M: Command> Future for Sending<'_, M> {
         if std::mem::take(this.is_in_tx) && !this.call.context().is_some_and(is_keyed) {
             return Poll::Ready(Err(unkeyed_command(M::NAME).into()));
         }
+        let _entered = this.link.enter();
         this.call.poll_command(cx)
     }
 }

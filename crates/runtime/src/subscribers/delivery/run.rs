@@ -21,7 +21,6 @@ use crate::command::commit::Writes;
 use crate::command::effect::{self, Draft, HandlerRun};
 use crate::command::sends::Cause;
 use crate::command::views::{Contest, Guards, Turn};
-use crate::history::events::DELIVERY_WITH_TX;
 
 /// The result of one run of the subscriber. `Ok(None)` is a success with nothing to commit.
 pub(crate) type Handled = Result<Option<Staged>, DeliveryError>;
@@ -148,7 +147,7 @@ async fn handle_with_tx(
     let current =
         if commands.node.has_tenants() { CurrentCall::nested() } else { CurrentCall::NONE };
     let delivery = current.scope(delivery);
-    let (delivered, reads) = TxReads::of(DELIVERY_WITH_TX.scope((), delivery)).await;
+    let (delivered, reads) = TxReads::of(delivery).await;
     delivered?;
 
     let context = &event.meta.context();

@@ -12,6 +12,7 @@ use super::Indexer;
 use super::definition::AnyState;
 use super::generation::Generation;
 use super::layout::{self, NO_TENANT};
+use super::walk_start::{EncodeTime, WalkStart};
 use crate::base::race::yield_now;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
@@ -31,8 +32,8 @@ pub(crate) struct Selection {
     /// The bounds of what follows those parts. A bound includes or excludes all values that begin with it.
     pub(crate) from: Bound<Vec<u8>>,
     pub(crate) to: Bound<Vec<u8>>,
-    /// True if the bounds are times. A query may compute those from the clock, so they may move between pages.
-    pub(crate) has_time_bounds: bool,
+    /// `None` unless the bounds are times. A query may compute those from the clock, so they may move between pages.
+    pub(crate) encode_time: Option<EncodeTime>,
     pub(crate) direction: Direction,
     /// How many entries are left out before the first page.
     pub(crate) skip: u64,
@@ -65,6 +66,8 @@ pub(crate) struct Reader {
     cursor_mark: [u8; 4],
     /// The bytes with which the cursors of earlier releases begin, which name only the index.
     former_mark: [u8; 4],
+    /// For a range of times. It follows the mark in each cursor.
+    start: Option<WalkStart>,
 }
 
 impl Indexer {
@@ -138,7 +141,9 @@ impl Indexer {
         (method.describe)(&mut description);
         let former_mark = mark(description.as_bytes());
         let cursor_mark = mark(&selection.describe(description.into_bytes(), tenant));
-        Ok(Reader { generation, snapshot, range, skip: selection.skip, cursor_mark, former_mark })
+        let start = selection.start(&range, commands.node.host.wall_ms());
+        let skip = selection.skip;
+        Ok(Reader { generation, snapshot, range, skip, cursor_mark, former_mark, start })
     }
 }
 
@@ -168,7 +173,7 @@ impl Selection {
             equal: Vec::new(),
             from: Bound::Unbounded,
             to: Bound::Unbounded,
-            has_time_bounds: false,
+            encode_time: None,
             direction: Direction::Ascending,
             skip: 0,
         }
@@ -183,12 +188,21 @@ impl Selection {
         };
         add(tenant.unwrap_or_default().as_bytes());
         add(&self.equal);
-        if !self.has_time_bounds {
+        if self.encode_time.is_none() {
             let KeyRange { from, to, .. } = self.key_range(Vec::new());
             add(&from);
             add(&to);
         }
         description
+    }
+
+    /// Where the pages of `range` begin, if it is a range of times.
+    fn start(&self, range: &KeyRange, wall_ms: u64) -> Option<WalkStart> {
+        let end = match self.direction {
+            Direction::Ascending => &range.from,
+            Direction::Descending => &range.to,
+        };
+        Some(WalkStart::new(&end[self.equal.len()..], self.encode_time?, wall_ms))
     }
 
     fn key_range(&self, prefix: Vec<u8>) -> KeyRange {
@@ -220,8 +234,10 @@ impl Reader {
         selection: &Selection,
     ) -> Result<(), Fault> {
         let cursor = hex::decode(cursor.trim()).unwrap_or_default();
-        let marks = [self.cursor_mark, self.former_mark];
-        let place = marks.iter().find_map(|mark| cursor.strip_prefix(mark));
+        let place = match cursor.strip_prefix(&self.cursor_mark) {
+            Some(rest) => self.place_in(rest, selection)?,
+            None => cursor.strip_prefix(&self.former_mark),
+        };
         let KeyRange { from, to, .. } = &mut self.range;
         // A cursor beyond the end of the list would hide all of it.
         let is_before_end = |place: &[u8]| match selection.direction {
@@ -244,6 +260,42 @@ impl Reader {
         Ok(())
     }
 
+    /// The place in what follows the mark of a cursor. `None` if the range has gained entries before that place.
+    fn place_in<'a>(
+        &self,
+        cursor: &'a [u8],
+        selection: &Selection,
+    ) -> Result<Option<&'a [u8]>, Fault> {
+        let Some(start) = &self.start else { return Ok(Some(cursor)) };
+        let Some((earlier, place)) = WalkStart::read(cursor) else { return Ok(None) };
+        if earlier.is_present && start.is_present {
+            return Ok(Some(place));
+        }
+
+        let earlier_end = [selection.equal.as_slice(), earlier.key.as_slice()].concat();
+        let mut gained = self.range.clone();
+        match selection.direction {
+            Direction::Ascending => gained.to = earlier_end.min(gained.to),
+            Direction::Descending => gained.from = earlier_end.max(gained.from),
+        }
+        if gained.from >= gained.to {
+            return Ok(Some(place));
+        }
+        let hidden = self.snapshot.count(&gained);
+        let hidden = hidden.map_err(|error| self.generation.store_fault(&error))?;
+        Ok((hidden == 0).then_some(place))
+    }
+
+    /// The cursor after the entry with this `key`.
+    fn cursor_after(&self, key: &[u8]) -> String {
+        let mut cursor = self.cursor_mark.to_vec();
+        if let Some(start) = &self.start {
+            start.write(&mut cursor);
+        }
+        cursor.extend(layout::without_version(key));
+        hex::encode(cursor)
+    }
+
     /// Reads the first states of the selection.
     pub(crate) async fn page(
         self,
@@ -260,9 +312,7 @@ impl Reader {
         let mut last_key = None;
         while let Some(entry) = scan.next_entry().map_err(store_fault)? {
             if items.len() >= limit.states || bytes >= limit.bytes {
-                let cursor = |key: bytes::Bytes| {
-                    hex::encode([&self.cursor_mark, layout::without_version(&key)].concat())
-                };
+                let cursor = |key: bytes::Bytes| self.cursor_after(&key);
                 return Ok(Paged { items, next: last_key.map(cursor) });
             }
             let (state, stored_bytes) = self.state(commands, &entry.value).await?;

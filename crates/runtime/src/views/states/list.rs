@@ -1,12 +1,14 @@
 //! [`List`], which selects entries of an index with the types of its values, and returns their aggregates.
 
+use std::cmp::Reverse;
 use std::marker::PhantomData;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use catga_core::page::LIMIT_MAX;
 use catga_core::{
-    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, text_prefix,
+    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, Timestamp,
+    text_prefix,
 };
 use catga_host::BoxFuture;
 use catga_journal::store::Direction;
@@ -15,6 +17,7 @@ use super::{StateSource, typed};
 use crate::command::Running;
 use crate::views::indexes::AnyState;
 use crate::views::indexes::reader::{ReadLimit, Reader, Selection};
+use crate::views::indexes::walk_start::EncodeTime;
 
 /// A page ends once its stored states have this size, since a caller chooses their number.
 const PAGE_BYTES_MAX: usize = 16 << 20;
@@ -96,7 +99,7 @@ impl<A, Part, Rest> List<A, (Part, Rest)> {
 
     /// Keeps the entries whose value, or next part, is in `range`, such as `..cutoff` or `10..=20`.
     pub fn range(mut self, range: impl IndexRange<Key: IndexKey<Kind = Part>>) -> List<A, ()> {
-        self.untyped.selection.has_time_bounds = has_times(&range);
+        self.untyped.selection.encode_time = time_encoding(&range);
         let (from, to) = range.ends();
         self.between(from.map(encoded), to.map(encoded))
     }
@@ -156,7 +159,8 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     ///
     /// # Errors
     /// `invalid-message` if [`after`](Page::after) is not from this list: its index, tenant, values, range and
-    /// direction. Only the ends of a range of times may differ, since a query may compute them from the clock.
+    /// direction. A range of times may move between pages, unless it gains entries before the cursor. An end that
+    /// follows the present, as in `..now`, may gain new ones.
     pub async fn page(&self, page: &Page) -> Result<Paged<A>, Fault> {
         let limit = ReadLimit { states: page.limit.clamp(1, LIMIT_MAX), bytes: PAGE_BYTES_MAX };
         Ok(self.untyped.read(page.after.as_deref(), limit).await?.map(typed))
@@ -189,12 +193,17 @@ impl<A: Aggregate, Parts> List<A, Parts> {
     }
 }
 
-/// True if the ends of the range are a `Timestamp`. The description of a key is the same for a reference to it, and
-/// begins with `-` if its order is reversed.
-fn has_times<R: IndexRange>(_range: &R) -> bool {
+/// `None` unless the ends of the range are a `Timestamp`. The description of a key is the same for a reference to it,
+/// and begins with `-` if its order is reversed.
+fn time_encoding<R: IndexRange>(_range: &R) -> Option<EncodeTime> {
     let mut description = String::new();
     R::Key::describe(&mut description);
-    description.trim_start_matches('-') == "Timestamp;"
+    let encode: EncodeTime = match description.as_str() {
+        "Timestamp;" => |time| encoded(&time),
+        "-Timestamp;" => |time| encoded(&Reverse(time)),
+        _ => return None,
+    };
+    Some(encode)
 }
 
 fn encoded(value: &impl IndexKey) -> Vec<u8> {
@@ -242,6 +251,7 @@ impl UntypedList {
             && !self.source.is_unguarded
         {
             // The reader waits until the indexes have all that the node has applied.
+            let _entered = self.source.link.enter();
             view.note_read(node.commands().node.journal.applied().get());
         }
         indexer.reader(node.commands(), &self.selection, &caller).await

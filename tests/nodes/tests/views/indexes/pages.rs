@@ -96,6 +96,57 @@ fn a_range_of_times_may_move_between_pages() {
 }
 
 #[test]
+fn a_cursor_is_refused_if_a_range_of_times_has_gained_entries_before_it() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, commands().aggregate::<ByTime>()).await;
+        place_four(&node).await;
+        let due = |from, to| {
+            let range = Timestamp::from_millis(from)..Timestamp::from_millis(to);
+            node.states::<ByTime>().by(ByTime::DUE).range(range)
+        };
+
+        let first = due(15, 45).page(&page_after(None, 1)).await.expect("a page");
+        let second = page_after(first.next, 9);
+        for from in [11, 15, 25] {
+            assert_eq!(ids(&due(from, 45).page(&second).await.expect("a page").items), [2, 1]);
+        }
+        let refusal = due(10, 45).page(&second).await.expect_err("it would hide order 4");
+        assert_eq!(refusal.code(), FaultCode::InvalidMessage);
+
+        let first = due(0, 35).rev().page(&page_after(None, 1)).await.expect("a page");
+        let second = page_after(first.next, 9);
+        assert_eq!(ids(&due(0, 40).rev().page(&second).await.expect("a page").items), [3, 4]);
+        let refusal = due(0, 41).rev().page(&second).await.expect_err("it would hide order 1");
+        assert_eq!(refusal.code(), FaultCode::InvalidMessage);
+    });
+}
+
+#[test]
+fn a_range_until_now_is_paged_in_both_directions_while_orders_arrive() {
+    run(1, async |host| {
+        let node = start_in_memory(&host, commands().aggregate::<ByTime>()).await;
+        let place_now = async |id| {
+            place(&node, id, "ann", node.host().wall_ms() as i64).await;
+            host.advance(Duration::from_secs(120)).await;
+        };
+        let until_now = || {
+            let now = Timestamp::from_millis(node.host().wall_ms());
+            node.states::<ByTime>().by(ByTime::DUE).range(..now)
+        };
+        place_now(1).await;
+        place_now(2).await;
+        let oldest = until_now().page(&page_after(None, 1)).await.expect("a page");
+        let newest = until_now().rev().page(&page_after(None, 1)).await.expect("a page");
+
+        place_now(3).await;
+        let later = until_now().page(&page_after(oldest.next, 9)).await.expect("a page");
+        assert_eq!(ids(&later.items), [2, 3]);
+        let earlier = until_now().rev().page(&page_after(newest.next, 9)).await.expect("a page");
+        assert_eq!(ids(&earlier.items), [1]);
+    });
+}
+
+#[test]
 fn a_cursor_works_on_each_node_and_after_a_rebuild() {
     run(1, async |test| {
         let cluster = TestCluster::on_raft(&test, 1, 3);

@@ -21,6 +21,7 @@ use super::progress::{Input, Progress};
 use super::{KEY_BYTES_MAX, called_by_job};
 use crate::base::context::check_incarnation;
 use crate::base::race::unless;
+use crate::base::reads::Reads;
 use crate::command::admission::call_context::idempotency_key;
 use crate::command::admission::job_keys::{JobMark, is_job};
 use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
@@ -239,7 +240,7 @@ impl<'a> Caller<'a> {
         }
         let mut machine = Machine::new(self.sagas, saga);
         // The caller may have a `Tx`, but the saga begins only once. So the handles that it takes may send anything.
-        CallSite::outside_tx(|| machine.advance());
+        Reads::unwatched().enter(|| CallSite::outside_tx(|| machine.advance()));
         if machine.run.saga.record.block.is_some() {
             // Record the saga as running even though it is blocked. Its worker then hits the same problem, and reports
             // it.
