@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use catga_core::{
     Aggregate, Boundary, Condition, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
-    RecordedEvent, StreamName, Timestamp, TxReads, panic_message,
+    RecordedEvent, StreamName, Timestamp, TxLink, panic_message,
 };
 use catga_host::BoxFuture;
 use catga_journal::Journal;
@@ -36,6 +36,7 @@ struct StreamHistory {
     stream: StreamName,
     /// By default the tenant of the call that has created the [`StateHistory`].
     scope: TenantScope,
+    link: TxLink,
 }
 
 /// Folds the next event into a state that the caller keeps.
@@ -149,8 +150,8 @@ pub enum StateError {
 }
 
 impl<A: Aggregate> StateHistory<A> {
-    pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName) -> Self {
-        let history = StreamHistory { node, stream, scope: TenantScope::current() };
+    pub(crate) fn new(node: Arc<dyn Running>, stream: StreamName, link: TxLink) -> Self {
+        let history = StreamHistory { node, stream, scope: TenantScope::current(), link };
         Self { history, aggregate: PhantomData }
     }
 
@@ -223,7 +224,8 @@ impl StreamHistory {
 
         let last_page = journal.stream_page_before(stream, Offset(u64::MAX), 1).await?;
         let newest = last_page.events.into_iter().next();
-        if TxReads::are_collected() {
+        if self.link.is_guarding() {
+            let _entered = self.link.enter();
             self.guard(at, newest.as_ref().map(|event| &event.meta));
         }
         let Some(newest) = newest else {
