@@ -418,9 +418,9 @@ mod tests {
     fn a_nested_read_passes_a_fold_that_waits_for_the_outer_one() {
         let view = View::of(Empty);
         let nested = view.read(|_| {
-            let folded = view.0.clone();
+            let folded = view.cell.clone();
             let fold = thread::spawn(move || folded.fold(&[], Offset(1)).is_ok());
-            while view.0.state.try_read().is_some() {
+            while view.cell.state.try_read().is_some() {
                 thread::yield_now();
             }
             view.read(|_| fold)

@@ -30,11 +30,11 @@ impl Node {
         }
 
         let projections = self.projection_views();
-        let reads = Box::pin(projections.catch_up(context)).await?;
+        Box::pin(projections.catch_up(context)).await?;
         if had_folded_all && context.journal.applied().get() == applied {
             return Ok(output);
         }
-        Ok(Box::pin(reads.scope(run())).await)
+        Ok(Box::pin(Reads::confirmed_on(context).scope(run())).await)
     }
 
     /// All projections of the node.

@@ -23,7 +23,7 @@ impl NodeInner {
     /// Fails if an axum handler of a shard sends `M` with an idempotency key that only this shard would record.
     #[inline]
     pub(crate) fn check_shard_of_key<M: Request>(&self, context: &Context) -> Result<(), Fault> {
-        let has_key = applications::is_command::<M>() && context.key.is_some();
+        let has_key = is_command::<M>() && context.key.is_some();
         if has_key && self.applications.shard.is_some() {
             return self.check_keyed_on_shard(M::NAME);
         }

@@ -63,7 +63,7 @@ impl NodeHandle {
     /// # Errors
     /// A fault before the node has started, and after it has stopped.
     pub fn get(&self) -> Result<Node, Fault> {
-        Ok(Node(self.0.get()?, self.1.clone()))
+        Ok(super::Node(self.0.get()?, self.1.clone()))
     }
 }
 

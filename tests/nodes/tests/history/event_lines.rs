@@ -286,7 +286,7 @@ fn an_import_appends_to_the_stream_of_another_only_on_purpose() {
         let text = file([paid(1, 5)]);
         assert_eq!(import(&node, "old bank", &text).await, Ok((1, 0)));
         let stored = node.events().of::<Paid>().page(1).await.expect("read").events;
-        assert!(stored[0].tags.contains(&catga::Tag::new("catga.import", "old bank")));
+        assert!(stored[0].tags.contains(&Tag::new("catga.import", "old bank")));
 
         // Later events hide no import, also if they fill several pages.
         for later_events in [0, 300] {
@@ -405,7 +405,7 @@ fn a_line_gives_its_stream_a_tenant_and_a_tenant_exports_only_its_own() {
             CurrentCall::of(&context).scope(async { node.export_events().next().await });
         assert_eq!(
             incomplete.await.expect_err("a stream has no owner").code(),
-            catga::FaultCode::WrongState
+            FaultCode::WrongState
         );
         node.tenants().assign::<Account>(&3, "south").await.expect("assigned");
         let text = CurrentCall::of(&context).scope(export(&node)).await;

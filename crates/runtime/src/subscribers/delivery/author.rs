@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Context, Fault, RecordedEvent, Staged, StreamName, Tx};
+use catga_core::{Context, RecordedEvent, Staged, StreamName, Tx};
 
 use super::owner::Owner;
 use super::run::{permanent, transient};

@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use catga_core::page::LIMIT_MAX;
 use catga_core::{
-    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, Timestamp,
-    text_prefix,
+    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, text_prefix,
 };
 use catga_host::BoxFuture;
 use catga_journal::store::Direction;
