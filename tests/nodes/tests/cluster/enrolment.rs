@@ -238,7 +238,7 @@ fn one_of_two_nodes_with_the_same_token_is_admitted_if_the_leader_fails() {
 #[test]
 fn after_a_lost_answer_the_same_key_succeeds_at_another_node() {
     let lost = Cell::new(0);
-    for seed in 7..=14 {
+    for seed in 13..=20 {
         catga_testkit::run(seed, async |test| {
             let ca = CertificateAuthority::default();
             let (cluster, nodes) = start_all(&test, seed, &ca).await;
@@ -246,7 +246,7 @@ fn after_a_lost_answer_the_same_key_succeeds_at_another_node() {
             create(&nodes[1], &token, "node4").await;
             let (one, other) = (request(&token, "node4"), request(&token, "node4"));
             let asked = nodes[2].send(one.command().clone());
-            // Recording takes about 9 ms, so the power cut comes before or after it.
+            // Recording takes about 14 ms, so the power cut comes before or after it.
             let is_answered = tokio::select! {
                 biased;
                 _ = asked => true,

@@ -434,7 +434,7 @@ fn new_members_found_no_cluster_while_one_with_a_journal_stores_its_membership()
         alone.publish(Added { id: 1 }).await.expect("recorded");
         alone.shutdown().await;
         cluster.host(2).disk().set_sync_time(ms(300)..=ms(300));
-        for node in cluster.start_all(|_| Catga::builder()).await {
+        for node in &cluster.start_all(|_| Catga::builder()).await {
             assert_eq!(node.events().of::<Added>().page(2).await.expect("read").events.len(), 1);
         }
     });

@@ -31,7 +31,8 @@ fn number(value: &Value) -> f64 {
 #[test]
 fn slow_and_failed_commands_of_all_nodes_are_listed_with_their_stages() {
     let _stages = with_stages();
-    run(1, async |host| {
+    // With this seed, the leader's answer and its stages reach the follower before the commit does.
+    run(2, async |host| {
         let site = Site::three(&host, |_| workshop(), routes).await;
         let (leader, follower) = (site.leader(), (site.leader() + 1) % 3);
         site.nodes[leader].send(Work::on("quick")).await.expect("it is done");
@@ -44,7 +45,11 @@ fn slow_and_failed_commands_of_all_nodes_are_listed_with_their_stages() {
         let ([slow], [failed]) = (items(&listed["slow"]), items(&listed["failed"])) else {
             panic!("one of each: {listed:#}");
         };
-        assert_eq!([&slow["node"], &slow["forwardedTo"]], [&name(follower), &name(leader)]);
+        assert_eq!(
+            [&slow["node"], &slow["forwardedTo"]],
+            [&name(follower), &name(leader)],
+            "{slow:#}"
+        );
         let stages = items(&slow["stages"]);
         let handler = stages.iter().find(|it| it["name"] == "handler").expect("it has run");
         assert!(number(&handler["ms"]) >= 300.0 && slow["position"].is_string(), "{slow:#}");

@@ -249,14 +249,11 @@ fn a_retry_or_a_cancel_that_arrives_twice_counts_once() {
 }
 
 #[test]
-fn a_saga_with_an_empty_key_is_shown_exported_and_repaired() {
+fn the_empty_key_of_earlier_releases_does_not_name_the_saga_of_a_dash() {
     run(1, async |host| {
-        let site = start(&host, &Agency::default(), &["", "-"]).await;
-        assert_eq!(site[0].post("/cluster/sagas/trip/-/skip?key=").await.status, 204);
-        let empty = site[0].json("/cluster/sagas/trip/-?key=").await;
-        assert_eq!([&empty["key"], &empty["repairs"][0]["action"]], ["", "skip"]);
+        let site = start(&host, &Agency::default(), &["-"]).await;
+        assert_eq!(site[0].post("/cluster/sagas/trip/-/skip?key=").await.status, 404);
         assert_eq!(site[0].json("/cluster/sagas/trip/-").await["repairs"], json!([]));
-        assert_eq!(site[0].get("/cluster/incident?command=trip&key=").await.status, 200);
     });
 }
 

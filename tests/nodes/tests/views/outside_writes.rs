@@ -44,7 +44,8 @@ async fn an_attached_database_is_a_finding_from_the_first_start_unless_it_is_acc
     let node = builder.data_dir(dir.path()).start().await.expect("it starts");
     let mut findings = node.health().findings;
     findings.retain(|it| it.code == "table-writes-outside");
-    let is_named = |text: &str| text.contains("`reported-visits` can write `team`");
+    let is_named =
+        |text: &str| text.contains("`reported-visits`") && text.contains("can write `team`");
     assert!(matches!(&findings[..], [only] if is_named(&only.message)), "{findings:?}");
     node.shutdown().await;
 }

@@ -96,7 +96,7 @@ fn a_single_node_rejects_options_for_clusters() {
         assert!(code == 2 && output.contains(option[0]) && output.contains("peers"), "{output}");
     }
     for (value, node_options) in
-        [("new", &["--nodes", "1"][..]), ("1", &["--memory"]), ("9", &["--nodes", "1"])]
+        [("new", &["--nodes", "1"][..]), ("1", &["--memory"]), ("99", &["--nodes", "1"])]
     {
         let (code, output) = run(node_options, &[("ENGINE_VERSION_MAX", value)], &node);
         assert!(code == 1 && output.contains("ENGINE_VERSION_MAX"), "{node_options:?}: {output}");

@@ -196,7 +196,7 @@ pub(super) async fn try_start(
 }
 
 pub(super) async fn start(host: &Arc<VirtualHost>, shards: Shards) -> Vec<Node> {
-    try_start(host, &shards, |builder| builder.aggregate::<Counter>()).await.expect("they start")
+    try_start(host, &shards, |builder| builder).await.expect("they start")
 }
 
 pub(super) async fn act(node: &Node, key: &str, deed: Deed) -> Answer<String, Declined> {
@@ -405,7 +405,8 @@ fn a_counter_at_a_fixed_key_counts_for_all_shards() {
 fn a_placed_tag_has_its_guards_and_its_events_on_one_shard() {
     run(1, async |host| {
         let shards = four().streams::<Counter>().tag("member", Sharded::ByKey);
-        let nodes = start(&host, shards).await;
+        let nodes =
+            try_start(&host, &shards, Builder::aggregate::<Counter>).await.expect("they start");
         for deed in [Deed::Guard, Deed::Tagged] {
             act(&nodes[0], "2", deed("2".into())).await.expect("it is the member's shard");
             assert_wrong_shard(act(&nodes[0], "1", deed("2".into())).await, "the tag `member`");

@@ -7,6 +7,7 @@ use std::task::{self, Poll};
 use catga_core::{Answer, Dispatch, Envelope, Failure, Request, Slot};
 
 use crate::base::late::Late;
+use crate::base::reads::Reads;
 use crate::command::Running;
 use crate::command::views::Views;
 
@@ -40,13 +41,13 @@ impl<M: Request> Dispatch<M> for WithCurrentViews<M> {
             // This `async` block occupies `slot`, so the handler needs its own.
             let mut unstarted_call = Some((message, envelope));
             let mut handler_slot = pin!(Slot::new());
-            poll_fn(|cx| match unstarted_call.take() {
+            let answer = poll_fn(|cx| match unstarted_call.take() {
                 Some((message, envelope)) => {
                     self.handler.start(message, envelope, handler_slot.as_mut(), cx)
                 }
                 None => handler_slot.as_mut().poll(cx).expect("a pending call is in its slot"),
-            })
-            .await
+            });
+            Reads::unwatched().scope(answer).await
         })
     }
 }
