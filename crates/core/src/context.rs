@@ -19,7 +19,9 @@ pub use self::current_call::{CurrentCall, CurrentCallScope};
 pub use self::grants::Grants;
 pub use self::handler_scope::HandlerScope;
 pub use self::job::JobHandle;
-pub use self::tx_reads::{EnteredLink, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId};
+pub use self::tx_reads::{
+    EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId,
+};
 pub use self::view_set::{ViewSet, ViewsReadBy};
 use crate::{MessageId, Position, ReadLevel, Report};
 

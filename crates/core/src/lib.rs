@@ -46,7 +46,7 @@ pub use context::{
     CallSite, CallSiteScope, Context, CurrentCall, CurrentCallScope, Envelope, Grants, TraceContext,
 };
 #[doc(hidden)]
-pub use context::{EnteredLink, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId};
+pub use context::{EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId};
 #[doc(hidden)]
 pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
 pub use dispatch::{

@@ -239,8 +239,11 @@ impl Tx {
     /// that can change the decision.
     ///
     /// A tag narrows only the views that fold an event which declares it, and there not the events with other tags. It
-    /// also covers the reads of a task that shares the read models, clients or node handle of the handler's service
-    /// through an `Arc`. Otherwise only a task with its own clone of them is guarded.
+    /// narrows a list only if the name of the index includes that of the tag, and the first `is` has the tag's value.
+    /// For a projection or a table, the tag must cover all that the handler reads of it.
+    ///
+    /// The tag also covers the reads of a task that shares the read models, clients or node handle of the handler's
+    /// service through an `Arc`. Otherwise only a task with its own clone of them is guarded.
     ///
     /// A transaction with events or sends fails if no event of the program declares the tag, as after a typing error.
     pub fn require(&mut self, tag: Tag) {

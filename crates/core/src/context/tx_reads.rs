@@ -15,10 +15,12 @@ use crate::{Condition, Offset, ViewSet};
 const COMPARED: usize = 8;
 
 thread_local! {
-    /// It has no destructor, so a handler without reads only changes one byte.
+    /// It has no destructor, so a handler without reads never touches `READS`.
     static STATE: Cell<State> = const { Cell::new(State::Off) };
     /// The reads of the current poll. Empty unless the state is `Filled`.
-    static READS: RefCell<Vec<TxRead>> = const { RefCell::new(Vec::new()) };
+    static READS: RefCell<Vec<NotedRead>> = const { RefCell::new(Vec::new()) };
+    /// How many events the handler has staged so far. It has no meaning in the state `Off`.
+    static STAGED: Cell<usize> = const { Cell::new(0) };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,6 +65,17 @@ pub enum TxRead {
         /// The view had all effects up to this offset.
         offset: Offset,
     },
+    /// A read of a list.
+    List {
+        /// The indexes of its aggregate.
+        view: ViewId,
+        /// They had all effects up to this offset.
+        offset: Offset,
+        /// The name of the index method.
+        index: &'static str,
+        /// The encoded values that were passed to `is`.
+        equal: Vec<u8>,
+    },
     /// A read of the journal itself, such as the state of one stream.
     Journal {
         /// As in [`ViewId`].
@@ -81,13 +94,8 @@ impl TxRead {
             return;
         }
         STATE.set(State::Filled);
-        READS.with_borrow_mut(|reads| self.add_to(reads));
-    }
-
-    fn add_to(self, reads: &mut Vec<Self>) {
-        if !reads.iter().rev().take(COMPARED).any(|earlier| earlier.covers(&self)) {
-            reads.push(self);
-        }
+        let noted = NotedRead { read: self, staged: STAGED.get() };
+        READS.with_borrow_mut(|reads| noted.add_to(reads));
     }
 
     /// True if the condition of this read implies that of `other`.
@@ -101,9 +109,32 @@ impl TxRead {
     }
 }
 
+/// A read, with its place among the events of the transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotedRead {
+    /// The read.
+    pub read: TxRead,
+    /// How many events the handler had staged before it.
+    pub staged: usize,
+}
+
+impl NotedRead {
+    fn add_to(self, reads: &mut Vec<Self>) {
+        let covers =
+            |earlier: &Self| earlier.staged == self.staged && earlier.read.covers(&self.read);
+        if !reads.iter().rev().take(COMPARED).any(covers) {
+            reads.push(self);
+        }
+    }
+}
+
 /// The reads of one run of a handler.
 #[derive(Debug, Default)]
-pub struct TxReads(Vec<TxRead>);
+pub struct TxReads {
+    reads: Vec<NotedRead>,
+    /// Keeps the count of staged events between polls.
+    staged: usize,
+}
 
 impl TxReads {
     /// True while this thread polls a handler or a subscriber with a `Tx`.
@@ -117,20 +148,26 @@ impl TxReads {
         TxReadsOf { reads: Self::default(), future }
     }
 
-    /// The reads.
+    /// Notes that the transaction of the current handler now has `events` events.
     #[inline]
-    pub fn as_slice(&self) -> &[TxRead] {
-        &self.0
+    pub(crate) fn note_staged(events: usize) {
+        STAGED.set(events);
+    }
+
+    /// The reads, in the order of their [`staged`](NotedRead::staged).
+    #[inline]
+    pub fn as_slice(&self) -> &[NotedRead] {
+        &self.reads
     }
 
     /// Ends the run, and returns its reads with those that its tasks have made so far.
     #[inline]
     pub(super) fn finish(&mut self) -> Self {
         let mut all = Vec::new();
-        if !self.0.is_empty() {
-            link::flatten(take(&mut self.0), &mut all);
+        if !self.reads.is_empty() {
+            link::flatten(take(&mut self.reads), &mut all);
         }
-        Self(all)
+        Self { reads: all, staged: self.staged }
     }
 
     /// Adds the reads of `poll`. An outer handler does not get them, since they guard this transaction.
@@ -138,13 +175,14 @@ impl TxReads {
     pub(super) fn collect<T>(&mut self, poll: impl FnOnce() -> T) -> T {
         let outer = STATE.replace(State::Empty);
         let of_outer = if outer == State::Filled { take_reads() } else { Vec::new() };
-        let _collecting = Collecting { into: self, outer, of_outer };
+        let staged_by_outer = STAGED.replace(self.staged);
+        let _collecting = Collecting { into: self, outer, of_outer, staged_by_outer };
         poll()
     }
 }
 
 #[cold]
-fn take_reads() -> Vec<TxRead> {
+fn take_reads() -> Vec<NotedRead> {
     READS.take()
 }
 
@@ -153,20 +191,22 @@ struct Collecting<'a> {
     into: &'a mut TxReads,
     outer: State,
     /// What the outer handler has read in its current poll.
-    of_outer: Vec<TxRead>,
+    of_outer: Vec<NotedRead>,
+    staged_by_outer: usize,
 }
 
 impl Collecting<'_> {
     #[cold]
     fn move_reads(&mut self) {
         let mut reads = READS.replace(take(&mut self.of_outer));
-        self.into.0.append(&mut reads);
+        self.into.reads.append(&mut reads);
     }
 }
 
 impl Drop for Collecting<'_> {
     #[inline]
     fn drop(&mut self) {
+        self.into.staged = STAGED.replace(self.staged_by_outer);
         if STATE.replace(self.outer) == State::Filled || self.outer == State::Filled {
             self.move_reads();
         }
@@ -204,19 +244,23 @@ mod tests {
     #[test]
     fn each_handler_gets_only_its_own_reads() {
         let view = |number| ViewId { node: 1, number };
-        let read = |number| TxRead::View { view: view(number), offset: Offset(5) };
+        let read = |number, staged| NotedRead {
+            read: TxRead::View { view: view(number), offset: Offset(5) },
+            staged,
+        };
         let mut outer = TxReads::default();
         let mut inner = TxReads::default();
         view(9).note_read(Offset(5));
         outer.collect(|| {
             view(1).note_read(Offset(5));
             inner.collect(|| view(1).note_read(Offset(5)));
-            inner.collect(|| ());
+            inner.collect(|| TxReads::note_staged(3));
             view(2).note_read(Offset(5));
             view(1).note_read(Offset(6));
         });
-        assert_eq!(outer.as_slice(), [read(1), read(2)]);
-        assert_eq!(inner.as_slice(), [read(1)]);
+        inner.collect(|| view(1).note_read(Offset(5)));
+        assert_eq!(outer.as_slice(), [read(1, 0), read(2, 0)]);
+        assert_eq!(inner.as_slice(), [read(1, 0), read(1, 3)]);
         assert!(!TxReads::are_collected());
     }
 }

@@ -8,7 +8,7 @@ use super::small_map::SmallMap;
 use super::{
     AggregateState, IndexCheck, IndexName, StagedBoundary, StagedPerson, StagedSend, push,
 };
-use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag};
+use crate::{Condition, Fault, FaultCode, NewEvent, StreamName, StreamPlace, Tag, TxReads};
 
 /// The result of a transaction.
 #[derive(Debug, Default)]
@@ -143,6 +143,7 @@ impl Staged {
         }
         stream.add_event(self.events.len());
         push(&mut self.events, event);
+        TxReads::note_staged(self.events.len());
         Ok(())
     }
 

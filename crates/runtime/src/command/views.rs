@@ -10,7 +10,9 @@
 //! - [`all_views`] describes the views of the node.
 //! - [`reach`] finds the views that a service can read through other services.
 //! - [`declared_events`] knows their events and tags, and so what `tx.require(tag)` narrows.
+//! - [`list_tags`] finds the required tags that narrow a list.
 //! - [`guard`] turns the reads of a handler into conditions.
+//! - [`own_events`] refuses a read that lacks an event of its own transaction.
 //! - [`turn`] queues the handlers whose guards have failed.
 //! - [`holds`] delays the effects that would make such a handler fail again.
 
@@ -19,6 +21,8 @@ mod catching_up;
 mod declared_events;
 mod guard;
 mod holds;
+mod list_tags;
+mod own_events;
 mod reach;
 mod turn;
 

@@ -55,9 +55,9 @@ use crate::command::views::note_stream;
 /// }
 /// ```
 ///
-/// A handler does not see the events of its own `Tx` here. `get` never waits for the indexes: if they lack the current
-/// state, it folds the stream. A list fails with `internal` unless a service has these states, or the builder declares
-/// the aggregate.
+/// A handler does not see the events of its own `Tx` here, so its transaction fails if it reads what it has changed.
+/// `get` never waits for the indexes: if they lack the current state, it folds the stream. A list fails with `internal`
+/// unless a service has these states, or the builder declares the aggregate.
 ///
 /// # Shards and copied streams
 /// A list has the aggregates of one shard, which the program declares with `Shards::list`. Another shard refuses its

@@ -51,8 +51,10 @@ impl Usher {
     async fn seat(&self, cmd: Seat, tx: &mut Tx) -> Answer<u32> {
         self.1.fetch_add(1, Ordering::Relaxed);
         tx.require(Tag::new("room", &1_u32));
-        tx.open::<Guest>(&cmd.0).await?.emit(Seated { guest: cmd.0, room: 1 })?;
-        Ok(self.0.read(|taken| taken.0)?)
+        let guest = tx.open::<Guest>(&cmd.0).await?;
+        let seat = self.0.read(|taken| taken.0)?;
+        guest.emit(Seated { guest: cmd.0, room: 1 })?;
+        Ok(seat)
     }
 }
 

@@ -51,6 +51,12 @@ impl Seat {
     fn course(&self) -> u32 {
         self.course
     }
+
+    /// Stands for any other value that is the same in several courses.
+    #[index]
+    fn building(&self) -> u32 {
+        1
+    }
 }
 
 #[derive(Clone, Default)]
@@ -97,6 +103,12 @@ enum Reading {
     State,
     LatestState,
     List,
+    /// The seats of all courses, by a value that is also the number of a course.
+    ListOfBuilding,
+    /// The seats of all courses, by a range that begins with the first.
+    ListOfRange,
+    /// Reads the list of the course, and counts that of the building.
+    TwoLists,
     Projection,
     Table,
     Query,
@@ -136,6 +148,19 @@ impl Book {
     }
 }
 
+/// Books two seats of course 1, and counts the bookings before each.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "seat.book-pair")]
+struct BookPair {
+    reading: Reading,
+    is_spawned: bool,
+}
+
+/// Fills course 2, and then counts the bookings of course 1.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "course.fill-other", reply = u32)]
+struct FillOther(Reading);
+
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "seat.clean")]
 struct Clean(u32);
@@ -169,6 +194,14 @@ struct School {
 }
 
 impl School {
+    async fn count(&self, course: u32, reading: Reading, is_spawned: bool) -> Result<u32, Fault> {
+        if !is_spawned {
+            return self.taken(course, reading).await;
+        }
+        let school = self.clone();
+        tokio::spawn(async move { school.taken(course, reading).await }).await.expect("it ends")
+    }
+
     async fn taken(&self, course: u32, reading: Reading) -> Result<u32, Fault> {
         let node = self.node.get()?;
         let booked = || node.events().of::<Booked>();
@@ -183,6 +216,16 @@ impl School {
                 .await
                 .map_or(0, |past| past.state.taken),
             Reading::List => self.seats.by(Seat::COURSE).is(course).count().await? as u32,
+            Reading::ListOfBuilding => {
+                self.seats.by(Seat::BUILDING).is(1_u32).count().await? as u32
+            }
+            Reading::ListOfRange => {
+                self.seats.by(Seat::COURSE).range(1_u32..).count().await? as u32
+            }
+            Reading::TwoLists => {
+                self.seats.by(Seat::COURSE).is(course).count().await?;
+                self.seats.by(Seat::BUILDING).is(1_u32).count().await? as u32
+            }
             Reading::UnguardedList => {
                 self.seats.unguarded().by(Seat::COURSE).is(course).count().await? as u32
             }
@@ -212,13 +255,7 @@ impl School {
         if let Some(tag) = required {
             tx.require(Tag::from_stored(tag));
         }
-        let taken = if is_spawned {
-            let school = self.clone();
-            let task = tokio::spawn(async move { school.taken(course, reading).await });
-            task.await.expect("it ends")?
-        } else {
-            self.taken(course, reading).await?
-        };
+        let taken = self.count(course, reading, is_spawned).await?;
         // Concurrent commands all read before the first one commits.
         tokio::time::sleep(ms(2)).await;
         if taken >= places {
@@ -227,6 +264,25 @@ impl School {
         tx.append(Booked { seat, course });
         tx.append(Filled { id: course, teacher: 7 });
         Ok(Some(taken))
+    }
+
+    async fn book_pair(&self, cmd: BookPair, tx: &mut Tx) -> Answer<()> {
+        for seat in 0..2 {
+            self.count(1, cmd.reading, cmd.is_spawned).await?;
+            tx.append(Booked { seat, course: 1 });
+            tx.append(Filled { id: 1, teacher: 7 });
+            // The next read is in another poll.
+            tokio::time::sleep(ms(2)).await;
+        }
+        Ok(())
+    }
+
+    async fn fill_other(&self, cmd: FillOther, tx: &mut Tx) -> Answer<u32> {
+        tx.append(Filled { id: 2, teacher: 7 });
+        let taken = self.taken(1, cmd.0).await?;
+        tx.append(Booked { seat: 0, course: 1 });
+        tx.append(Filled { id: 1, teacher: 7 });
+        Ok(taken)
     }
 }
 
@@ -252,18 +308,27 @@ fn race(book: Book) -> usize {
     })
 }
 
+const GUARDED: [Reading; 8] = [
+    Reading::State,
+    Reading::LatestState,
+    Reading::List,
+    Reading::Projection,
+    Reading::Table,
+    Reading::Query,
+    Reading::History,
+    Reading::BoundedHistory,
+];
+
+const UNGUARDED: [Reading; 4] = [
+    Reading::UnguardedState,
+    Reading::UnguardedList,
+    Reading::UnguardedProjection,
+    Reading::UnguardedHistory,
+];
+
 #[test]
 fn no_kind_of_read_overbooks_a_course() {
-    for reading in [
-        Reading::State,
-        Reading::LatestState,
-        Reading::List,
-        Reading::Projection,
-        Reading::Table,
-        Reading::Query,
-        Reading::History,
-        Reading::BoundedHistory,
-    ] {
+    for reading in GUARDED {
         assert_eq!(race(Book::by(reading)), 3, "{reading:?}");
         assert_eq!(race(Book::by(reading).spawned()), 3, "{reading:?} in a task");
     }
@@ -271,12 +336,7 @@ fn no_kind_of_read_overbooks_a_course() {
 
 #[test]
 fn an_unguarded_read_adds_no_condition() {
-    for reading in [
-        Reading::UnguardedState,
-        Reading::UnguardedList,
-        Reading::UnguardedProjection,
-        Reading::UnguardedHistory,
-    ] {
+    for reading in UNGUARDED {
         assert!(race(Book::by(reading)) > 3, "{reading:?}");
         assert!(race(Book::by(reading).spawned()) > 3, "{reading:?} in a task");
     }
@@ -287,6 +347,51 @@ fn a_tag_that_cannot_guard_the_decision_does_not_narrow_the_condition() {
     // The projection folds no event with a teacher, and the commands record nothing for course 2.
     for tag in ["course/1", "teacher/8", "course/2"] {
         assert_eq!(race(Book::by(Reading::Projection).requiring(tag)), 3, "{tag}");
+    }
+}
+
+#[test]
+fn a_tag_does_not_narrow_a_list_by_something_else() {
+    for reading in [Reading::ListOfBuilding, Reading::ListOfRange, Reading::TwoLists] {
+        run(1, async |host| {
+            let node = school(&Arc::default(), false).host(host).start().await.expect("it starts");
+            let send = async |course: u32| {
+                let book = Book { seat: course, course, ..Book::by(reading) };
+                node.send(book.requiring(&format!("course/{course}"))).await.expect("answered")
+            };
+            // Course 1, whose number is also that of the building, comes last.
+            let answers = join_all((1..=8).rev().map(send)).await;
+            assert_eq!(answers.into_iter().flatten().count(), 3, "{reading:?}");
+        });
+    }
+}
+
+#[test]
+fn a_read_that_lacks_an_event_of_its_own_transaction_is_refused() {
+    run(1, async |host| {
+        let node = school(&Arc::default(), true).host(host).start().await.expect("it starts");
+        for reading in GUARDED {
+            for is_spawned in [false, true] {
+                let refused = fault(node.send(BookPair { reading, is_spawned }).await);
+                assert!(refused.message().contains("`tx.load`"), "{reading:?}: {refused}");
+            }
+        }
+        assert_eq!(node.ask(Count(1)).await, Ok(0));
+
+        for reading in UNGUARDED {
+            let pair = BookPair { reading, is_spawned: false };
+            assert_eq!(node.send(pair).await, Ok(()), "{reading:?}");
+        }
+    });
+}
+
+#[test]
+fn a_read_may_follow_an_event_that_does_not_change_it() {
+    for reading in GUARDED {
+        run(1, async |host| {
+            let node = school(&Arc::default(), true).host(host).start().await.expect("it starts");
+            assert_eq!(node.send(FillOther(reading)).await, Ok(0), "{reading:?}");
+        });
     }
 }
 

@@ -11,11 +11,11 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::{COMPARED, READS, STATE, State, TxRead, TxReads, take_reads};
+use super::{COMPARED, NotedRead, READS, STAGED, STATE, State, TxRead, TxReads, take_reads};
 
 /// Refers to the run of a handler with a `Tx` within which it was cloned. It has no effect once that run has ended.
 #[derive(Debug)]
-pub struct TxLink(Option<Weak<Mutex<Vec<TxRead>>>>);
+pub struct TxLink(Option<Weak<Mutex<Vec<NotedRead>>>>);
 
 // No code of the program runs under the lock.
 impl UnwindSafe for TxLink {}
@@ -49,8 +49,8 @@ impl TxLink {
     #[cold]
     fn of_current_run() -> Self {
         let known = READS.with_borrow(|reads| {
-            reads.iter().rev().take(COMPARED).find_map(|read| match read {
-                TxRead::OfTasks(of_tasks) => Some(of_tasks.clone()),
+            reads.iter().rev().take(COMPARED).find_map(|noted| match &noted.read {
+                TxRead::OfTasks(of_tasks) if noted.staged == STAGED.get() => Some(of_tasks.clone()),
                 _ => None,
             })
         });
@@ -70,7 +70,7 @@ impl Clone for TxLink {
 
 /// The reads that tasks have made through links. The run owns them.
 #[derive(Clone, Debug, Default)]
-pub struct TaskReads(Arc<Mutex<Vec<TxRead>>>);
+pub struct TaskReads(Arc<Mutex<Vec<NotedRead>>>);
 
 impl PartialEq for TaskReads {
     fn eq(&self, other: &Self) -> bool {
@@ -81,15 +81,20 @@ impl PartialEq for TaskReads {
 impl Eq for TaskReads {}
 
 /// Appends `reads` to `all`, with the reads of tasks in place of each [`TxRead::OfTasks`].
+///
+/// A task runs beside the handler, so its reads are only known to follow the events from before its handle was cloned.
 #[cold]
-pub(super) fn flatten(reads: Vec<TxRead>, all: &mut Vec<TxRead>) {
-    for read in reads {
+pub(super) fn flatten(reads: Vec<NotedRead>, all: &mut Vec<NotedRead>) {
+    for NotedRead { read, staged } in reads {
         match read {
             TxRead::OfTasks(of_tasks) => {
-                let reads = take(&mut *of_tasks.0.lock());
+                let mut reads = take(&mut *of_tasks.0.lock());
+                for noted in &mut reads {
+                    noted.staged = staged;
+                }
                 flatten(reads, all);
             }
-            read => all.push(read),
+            read => all.push(NotedRead { read, staged }),
         }
     }
 }
@@ -100,12 +105,13 @@ pub struct EnteredLink(TaskReads);
 
 impl EnteredLink {
     #[cold]
-    fn of(run: &Weak<Mutex<Vec<TxRead>>>) -> Option<Self> {
+    fn of(run: &Weak<Mutex<Vec<NotedRead>>>) -> Option<Self> {
         if TxReads::are_collected() {
             return None;
         }
         let of_tasks = TaskReads(run.upgrade()?);
         STATE.set(State::Empty);
+        STAGED.set(0);
         Some(Self(of_tasks))
     }
 }

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, Staged, StreamName, Tx, TxRead};
+use catga_core::{Fault, NotedRead, Staged, StreamName, Tx};
 
 use crate::command::Commands;
 use crate::command::sends::SendOrigin;
@@ -29,7 +29,7 @@ pub(crate) struct HandlerRun<'a> {
     /// that fails gets no effect.
     pub(crate) has_succeeded: bool,
     /// What the handler has read outside of its `Tx`.
-    pub(crate) reads: &'a [TxRead],
+    pub(crate) reads: &'a [NotedRead],
 }
 
 /// The command or the delivery whose transaction becomes an effect.

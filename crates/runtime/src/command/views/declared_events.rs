@@ -52,6 +52,11 @@ impl DeclaredEvents {
         Self { names: names_of(types.iter()), types }
     }
 
+    /// True if one of the events may be recorded as `name`.
+    pub(super) fn include(&self, name: &str) -> bool {
+        self.names.iter().any(|known| **known == *name)
+    }
+
     /// True if one of the events declares `tag`.
     pub(super) fn declare(&self, tag: &Tag) -> bool {
         self.types.iter().any(|event| event.declares(tag))

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the state of one stream | the stream has the same version |
 //! | a list, a projection or a table | no event that the view folds is newer than what was read |
-//! | such a view, and requires a tag of its events | no event with that tag is newer than what was read |
+//! | such a view, and requires a tag that covers the read | no event with that tag is newer than what was read |
 //!
 //! For example, a projection has folded up to offset 97 when the handler reads it. An event of the projection at 98
 //! then makes the handler run again.
@@ -13,10 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use catga_core::{Condition, Fault, FaultCode, Offset, Staged, StreamName, Tag, TxRead};
+use catga_core::{
+    Condition, Fault, FaultCode, NewEvent, NotedRead, Offset, Staged, StreamName, Tag, TxRead,
+};
 use catga_journal::failpoints::Failpoint;
 
 use super::declared_events::name_and_value;
+use super::list_tags::ListTags;
 use super::{AllViews, KnownView, Views};
 use crate::base::guarded_tags;
 use crate::command::Commands;
@@ -62,15 +65,28 @@ impl AllViews {
     /// If a read cannot be guarded, the transaction gets that fault. A fault of the handler itself then comes first.
     pub(crate) fn guard(
         &self,
-        reads: &[TxRead],
+        reads: &[NotedRead],
         has_succeeded: bool,
         staged: &mut Staged,
     ) -> Guards {
+        if let Err(fault) = self.check_own_events(reads, &staged.events) {
+            staged.fail(fault);
+        }
+
+        let required: BTreeSet<Tag> = required_tags(&staged.conditions).cloned().collect();
         let mut added = Vec::new();
         let mut oldest_reads = BTreeMap::<usize, Offset>::new();
-        for read in reads {
+        let mut lists = BTreeMap::<usize, Vec<(&str, &[u8])>>::new();
+        for NotedRead { read, .. } in reads {
+            if let TxRead::List { view, index, equal, .. } = read
+                && view.node == self.node
+            {
+                lists.entry(view.number).or_default().push((*index, equal.as_slice()));
+            }
             match read {
-                TxRead::View { view, offset } if view.node == self.node => {
+                TxRead::View { view, offset } | TxRead::List { view, offset, .. }
+                    if view.node == self.node =>
+                {
                     let oldest = oldest_reads.entry(view.number).or_insert(*offset);
                     *oldest = Offset::min(*oldest, *offset);
                 }
@@ -82,7 +98,6 @@ impl AllViews {
             }
         }
 
-        let required: BTreeSet<Tag> = required_tags(&staged.conditions).cloned().collect();
         let mut watermarks = Vec::new();
         for (&number, &after) in &oldest_reads {
             let view = &self.views[number];
@@ -93,7 +108,12 @@ impl AllViews {
             extend_required(view, after, &mut staged.conditions);
 
             let recorded = if has_succeeded { &staged.events[..] } else { &[] };
-            let names = view.events.not_narrowed(&required, recorded);
+            let names = match lists.get(&number) {
+                Some(lists) if !required.is_empty() => {
+                    not_narrowed_in_lists(view, lists, &required, recorded)
+                }
+                _ => view.events.not_narrowed(&required, recorded),
+            };
             if !names.is_empty() {
                 added.push(Condition::EventsQuiet { view: Arc::clone(&view.name), names, after });
             }
@@ -115,6 +135,23 @@ impl AllViews {
         let of_views = self.views.iter().map(|view| &view.events);
         of_views.chain(&self.aggregates).any(|events| events.may_declare(tag))
     }
+}
+
+/// The names of the events that the `required` tags do not guard for one of the `lists` of `view`. Each list is the
+/// name of its index, and its values for `is`.
+fn not_narrowed_in_lists(
+    view: &KnownView,
+    lists: &[(&str, &[u8])],
+    required: &BTreeSet<Tag>,
+    recorded: &[NewEvent],
+) -> Arc<[Arc<str>]> {
+    let tags = ListTags::new(required);
+    let mut names = BTreeSet::new();
+    for (index, equal) in lists {
+        let left = view.events.not_narrowed(&tags.covering(index, equal), recorded);
+        names.extend(left.iter().cloned());
+    }
+    names.into_iter().collect()
 }
 
 /// Makes each condition on a tag of `view` begin at the offset `read_at`, if it begins later.

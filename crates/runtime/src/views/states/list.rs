@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use catga_core::page::LIMIT_MAX;
 use catga_core::{
-    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, text_prefix,
+    Aggregate, Fault, Index, IndexKey, IndexRange, Page, Paged, TEXT_BYTES_MAX, Text, TxRead,
+    text_prefix,
 };
 use catga_host::BoxFuture;
 use catga_journal::store::Direction;
@@ -34,8 +35,8 @@ const PAGE_BYTES_MAX: usize = 16 << 20;
 /// [lack a stream](super::States::even_if_incomplete) that the caller might list.
 ///
 /// A handler with a `Tx` runs again if any aggregate of this type gets an event between its read and its commit.
-/// [`Tx::require`](catga_core::Tx::require) narrows that condition, and [`States::unguarded`](super::States::unguarded)
-/// drops it.
+/// [`Tx::require`](catga_core::Tx::require) narrows that condition for a list by the value of its tag, and
+/// [`States::unguarded`](super::States::unguarded) drops it.
 ///
 /// # Order
 /// - Texts are ordered by their bytes in UTF-8, so `Z` is before `a`. To ignore case, index the text in lower case.
@@ -250,8 +251,11 @@ impl UntypedList {
             && caller.needs_guard
         {
             // The reader waits until the indexes have all that the node has applied.
+            let offset = node.commands().node.journal.applied().get();
+            let index = self.selection.index;
+            let equal = self.selection.equal.clone();
             let _entered = self.source.link.enter();
-            view.note_read(node.commands().node.journal.applied().get());
+            TxRead::List { view, offset, index, equal }.note();
         }
         indexer.reader(node.commands(), &self.selection, &caller).await
     }
