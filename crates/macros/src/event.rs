@@ -9,6 +9,7 @@ use syn::{Data, DeriveInput, Index, Member, Type};
 
 use self::options::{EventOptions, KNOWN, Key};
 use crate::past::check_past;
+use crate::skipped::check_skipped;
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
 use crate::syntax::options::Options;
@@ -28,6 +29,9 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     attribute.read_attributes(&item.attrs, &mut errors, |name, input| options.read(name, input));
     options.message.check(&attribute, &item, &mut errors);
     options.check(&item, &mut errors);
+    if options.ephemeral.is_none() {
+        check_skipped(&item, &mut errors);
+    }
     if !item.generics.params.is_empty() {
         return quote!(#errors);
     }

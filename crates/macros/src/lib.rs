@@ -17,6 +17,7 @@ mod message;
 mod past;
 mod request;
 mod service;
+mod skipped;
 mod syntax;
 
 use proc_macro::TokenStream;

@@ -4,10 +4,11 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::parse::ParseStream;
 use syn::spanned::Spanned;
-use syn::{Attribute, Data, DeriveInput, Field, Type};
+use syn::{Attribute, Data, DeriveInput, Type};
 
 use crate::message::MessageOptions;
 use crate::past::check_past;
+use crate::skipped::{check_skipped, fields_of};
 use crate::syntax::errors::Errors;
 use crate::syntax::options::{Options, or_default, value, word};
 
@@ -95,6 +96,9 @@ fn expand(
     let mut options = RequestOptions::default();
     attribute.read_attributes(&item.attrs, &mut errors, |name, input| options.read(name, input));
     options.message.check(&attribute, &item, &mut errors);
+    if word == "command" {
+        check_skipped(&item, &mut errors);
+    }
     if !item.generics.params.is_empty() {
         return quote!(#errors);
     }
@@ -136,11 +140,7 @@ fn expand(
 
 /// Generates `ANNOTATED_FIELDS`, if there are any.
 fn annotated_fields(data: &Data) -> Option<TokenStream> {
-    let fields: Vec<&Field> = match data {
-        Data::Struct(data) => data.fields.iter().collect(),
-        Data::Enum(data) => data.variants.iter().flat_map(|variant| &variant.fields).collect(),
-        Data::Union(_) => Vec::new(),
-    };
+    let fields = fields_of(data);
     let may_hide = |it: &Attribute| it.path().is_ident("serde") || it.path().is_ident("schema");
     let annotated = fields.into_iter().filter(|field| field.attrs.iter().any(may_hide));
     let names: Vec<_> = annotated.filter_map(|it| Some(it.ident.as_ref()?.to_string())).collect();
