@@ -78,7 +78,7 @@ impl<'s, T> NextAll<'s, T> {
     }
 
     /// Ends the wait with the fault `step-timed-out` unless all events have arrived after `duration`. It has then taken
-    /// none of them.
+    /// none of them. The fault names the first wait that lacks its event.
     pub fn within(mut self, duration: Duration) -> Self {
         for wait in &mut self.waits {
             wait.limit_time(duration);

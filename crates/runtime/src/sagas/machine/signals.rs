@@ -44,6 +44,8 @@ pub(crate) struct Signals {
     /// event. For a fault it is the time of the cause: the end of the awaited stream, or an event of another tenant.
     /// For a wait of a `next_all` it is the time of the group's last event.
     pub(super) times: BTreeMap<u32, Timestamp>,
+    /// For the waits of a `next_all`, the times of the events that the last read has found, also of those held back.
+    group_arrivals: BTreeMap<u32, Timestamp>,
     /// The steps of children whose answer the function may have dropped, and that it wants to begin again. The next
     /// read checks whether such an answer held an event, which is then lost.
     pub(super) doubted_children: Vec<u32>,
@@ -83,6 +85,7 @@ impl Signals {
             held: Vec::new(),
             has_aliases: false,
             times: BTreeMap::new(),
+            group_arrivals: BTreeMap::new(),
             doubted_children: Vec::new(),
             blocker: None,
         }

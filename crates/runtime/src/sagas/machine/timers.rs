@@ -38,6 +38,7 @@ impl Run {
         });
         // The timers are on different clocks, so they are compared as wall times.
         let step = expired.min_by_key(|timer| (self.now.wall_at(timer.due), timer.step))?.step;
+        let step = self.signals.overdue_step(step, &self.saga.history, function?);
 
         let plan = &self.step(step).plan;
         let result = if plan.kind() == StepKind::Timer {

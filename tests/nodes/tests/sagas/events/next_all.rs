@@ -90,6 +90,27 @@ fn an_event_that_two_groups_await_goes_to_the_first_complete_one() {
 }
 
 #[test]
+fn a_timeout_names_the_wait_that_lacks_its_event() {
+    let function = function!(|saga, _, _| {
+        let both = (saga.next::<Noted>("x").named("x"), saga.next::<Noted>("y").named("y"));
+        match saga.next_all(both).within(MINUTE).await {
+            Ok(_) => REFUSED,
+            Err(fault) => ok(fault.message()),
+        }
+    });
+    for (arrived, missing) in [("x", "y"), ("y", "x")] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, function).await;
+            app.begin().await;
+            app.publish(arrived, "a").await;
+            app.restart().await;
+            app.pass(2 * MINUTE).await;
+            assert_eq!(app.answer().await, ok(&format!("step `{missing}` had no result in time")));
+        });
+    }
+}
+
+#[test]
 fn a_timeout_between_two_events_takes_neither_although_both_are_read_at_once() {
     let function = function!(|saga, _, _| {
         let both = (saga.next::<Noted>("x"), saga.next::<Noted>("y"));

@@ -3,6 +3,7 @@
 //! Suppose a group waits for `Paid` and `Packed`, and a read finds only `Paid`. That event is not recorded, so the
 //! saga's cursor stays before it. If the group times out, a later wait finds it again.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use catga_core::Timestamp;
@@ -10,6 +11,7 @@ use catga_core::saga::{RequestId, StepResult};
 
 use super::reading::Signal;
 use super::{Signals, matcher_of};
+use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::replay::function::Function;
 
 impl Signals {
@@ -20,9 +22,10 @@ impl Signals {
     pub(super) fn hold_back_groups(&mut self, signals: &mut Vec<Signal>, function: &Function) {
         let mut groups = BTreeMap::<RequestId, Vec<Signal>>::new();
         for signal in std::mem::take(signals) {
-            match group_of(Some(function), signal.step) {
+            match (group_of(Some(function), signal.step), time_of_event(&signal)) {
                 // A fault ends its group at once.
-                Some(group) if time_of_event(&signal).is_some() => {
+                (Some(group), Some(time)) => {
+                    self.group_arrivals.insert(signal.step, time);
                     groups.entry(group).or_default().push(signal);
                 }
                 _ => signals.push(signal),
@@ -42,6 +45,24 @@ impl Signals {
                 signals.push(Signal { offset, index, ..event });
             }
         }
+    }
+
+    /// The step that gets the fault when the time limit of `step` has passed. In a group, that is the first wait which
+    /// has no event, or else the one whose event came last. Any other step gets the fault itself.
+    pub(in crate::sagas::machine) fn overdue_step(
+        &self,
+        step: u32,
+        history: &RunHistory,
+        function: &Function,
+    ) -> u32 {
+        let Some(group) = group_of(Some(function), step) else { return step };
+        let due = history.step(step).plan.due;
+        let expires_too = |other: &u32| {
+            group_of(Some(function), *other) == Some(group) && history.step(*other).plan.due == due
+        };
+        let waits = function.open.keys().copied().filter(expires_too);
+        let overdue = waits.min_by_key(|wait| self.group_arrivals.get(wait).copied().map(Reverse));
+        overdue.unwrap_or(step)
     }
 }
 

@@ -225,6 +225,7 @@ impl Signals {
         let targets = unfinished.map(|step| WaitKey::of(*step, &history.step(*step).plan).target);
         self.stale_targets.extend(targets);
 
+        self.group_arrivals.clear();
         let has_groups = signals.iter().any(|signal| group_of(function, signal.step).is_some());
         if has_groups && let Some(function) = function {
             self.hold_back_groups(signals, function);
