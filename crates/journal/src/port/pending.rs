@@ -75,8 +75,8 @@ catga_host::debug_fields!(Pending { .. });
 /// The fault of a commit whose verdict sender was dropped.
 #[cold]
 fn lost() -> Fault {
-    let message = "the journal stopped before it returned a verdict; retry with the same id to \
-                   learn whether the command counts";
+    let message = "the journal stopped before it returned a verdict; retry with the same id or \
+                   key (`Idempotency-Key` over HTTP) to learn whether the command counts";
     Fault::new(FaultCode::InDoubt, message)
 }
 

@@ -7,9 +7,12 @@ use crate::AppendRejection;
 pub(super) fn rejected(rejection: &AppendRejection) -> Fault {
     match rejection {
         AppendRejection::NotLeader { term, leader } => {
-            let leader = leader.as_ref().map_or("no node", |leader| leader.as_str());
-            let message =
-                format!("this node is not the leader; in term {term} the leader is {leader}");
+            let message = match leader {
+                Some(leader) => {
+                    format!("this node is not the leader; in term {term} the leader is {leader}")
+                }
+                None => format!("this node knows no leader in term {term}"),
+            };
             Fault::new(FaultCode::NotLeader, message)
         }
         AppendRejection::Stopped => shutting_down(),
@@ -78,7 +81,10 @@ pub(super) fn overloaded(capacity: usize) -> Fault {
 /// The effect may have been applied, or may be applied later.
 #[cold]
 pub(super) fn in_doubt(why: &str) -> Fault {
-    let message = format!("{why}; retry with the same id to learn whether the effect counts");
+    let message = format!(
+        "{why}; to learn whether the effect counts, retry with the same id or key \
+         (`Idempotency-Key` over HTTP)"
+    );
     Fault::new(FaultCode::InDoubt, message)
 }
 
@@ -90,4 +96,15 @@ pub(super) fn half_applied() -> Fault {
 #[cold]
 pub(super) fn no_disk() -> Fault {
     Fault::internal("cannot access checkpoint files: the replica has no disk")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rejection_without_a_leader_names_none() {
+        let fault = rejected(&AppendRejection::NotLeader { term: 6, leader: None });
+        assert_eq!(fault.message(), "this node knows no leader in term 6");
+    }
 }

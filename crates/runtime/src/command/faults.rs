@@ -83,7 +83,10 @@ pub(crate) fn expired(id: MessageId) -> Fault {
 
 /// The fault for a command whose deadline has passed while an attempt may still commit.
 pub(crate) fn in_doubt(why: &str) -> Fault {
-    let message = format!("{why}; the command may have taken effect: retry it with the same id");
+    let message = format!(
+        "{why}; the command may have taken effect: retry it with the same id or key \
+         (`Idempotency-Key` over HTTP)"
+    );
     Fault::new(FaultCode::DeadlineInDoubt, message)
 }
 

@@ -74,6 +74,7 @@ fn not_executed_is_reported_only_if_certain() {
         let unknown = fault(replied.answer);
         assert_eq!(unknown.code(), FaultCode::DeadlineInDoubt);
         assert_eq!(unknown.outcome(), Outcome::Unknown);
+        assert!(unknown.message().contains("`Idempotency-Key` over HTTP"), "{unknown}");
         cluster.peers().lose([]);
         cluster.log().elect(Some(1));
         assert_eq!(follower.send(put("a", 1)).id(id).await.expect("a retry is safe").before, 0);

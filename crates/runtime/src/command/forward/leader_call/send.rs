@@ -55,8 +55,8 @@ impl LeaderCall<'_> {
         Ok(None)
     }
 
-    /// Waits for the `pending` response of the node `to`. Gives up with [`PeerError::Unknown`] at the deadline, or when
-    /// another leader is elected: a leader that was cut off may never respond.
+    /// Waits for the `pending` response of the node `to`. Gives up at the deadline, or when another leader is elected:
+    /// a leader that was cut off may never respond.
     ///
     /// # Errors
     /// [`Resolution::Applied`] if this node applies the effect before the response arrives.
@@ -77,13 +77,11 @@ impl LeaderCall<'_> {
                 return Poll::Ready(Err(Resolution::Applied(offset)));
             }
             superseded.as_mut().poll(cx).map(|()| {
-                let why = format!("another leader was elected before {to} answered");
+                let why = format!("another leader has replaced {to}");
                 Ok(Err(PeerError::Unknown(why)))
             })
         });
-        context.deadlines.by(self.until, first_ready).await.unwrap_or_else(|_| {
-            Ok(Err(PeerError::Unknown(format!("{to} did not answer before the deadline"))))
-        })
+        context.deadlines.by(self.until, first_ready).await.unwrap_or(Ok(Err(PeerError::TimedOut)))
     }
 
     /// Returns the answer in a response, or schedules a retry and returns `None`.

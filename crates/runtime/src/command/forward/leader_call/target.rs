@@ -120,7 +120,7 @@ impl LeaderCall<'_> {
         if self.in_doubt {
             let message = format!(
                 "the deadline passed while it was unknown whether the command was executed ({}); \
-                 retry it with the same id",
+                 retry it with the same id or key (`Idempotency-Key` over HTTP)",
                 self.last_error
             );
             return Fault::new(FaultCode::DeadlineInDoubt, message);
