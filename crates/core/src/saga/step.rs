@@ -1,3 +1,5 @@
+//! The steps of a saga, as its function awaits them. [`next_all`] waits for several events at once.
+
 mod next_all;
 
 use std::pin::Pin;
