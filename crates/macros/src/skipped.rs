@@ -18,7 +18,7 @@ pub(crate) fn check_skipped(item: &DeriveInput, errors: &mut Errors) {
         if has_serde_option(&field.attrs, "skip") && !is_phantom(&field.ty) {
             let message = format!(
                 "`{ident}` is read back from its serialized form, so this field would lose its value: \
-                 remove `skip`; if its default will do, write \
+                 remove `skip`; if its default will do, or no client may set it, write \
                  `#[serde(skip_serializing, skip_deserializing)]`"
             );
             errors.on(field, message);

@@ -40,8 +40,6 @@ pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
 pub use base::payload_json::{payload_json, payload_json_in};
 pub use base::peers::{PeerCalls, PeerRequests};
-#[doc(hidden)]
-pub use base::reads::in_axum_handler;
 pub use base::reads::read_locally;
 pub use base::search_text::SearchText;
 pub use base::start_error::{StartError, StartFault};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::Method;
 use catga_host::BoxFuture;
-use catga_runtime::{Node, in_axum_handler};
+use catga_runtime::Node;
 
 use super::drain_gate::{DrainGate, close_connections};
 use super::errors::styled;
@@ -330,7 +330,8 @@ impl Assembly {
         if self.node.is_shard() {
             router = router.layer(from_fn(at_any_shard));
         }
-        let watch = |request, next| in_axum_handler(side_effects::watch(request, next));
+        let node = self.node.clone();
+        let watch = move |request, next| node.in_axum_handler(side_effects::watch(request, next));
         let router = router.layer(from_fn(watch));
         let mut router = router.layer(extension(self.settings.drain.clone()));
         if let Some(reader) = self.settings.principal.clone() {

@@ -38,12 +38,6 @@ pub fn read_locally<F: Future>(reads: F) -> impl Future<Output = F::Output> {
     Reads::Local.scope(reads)
 }
 
-/// Polls an axum handler of the program, whose reads of a `View` are refused until it has caught up.
-#[doc(hidden)]
-pub fn in_axum_handler<F: Future>(handler: F) -> impl Future<Output = F::Output> {
-    Reads::AxumHandler.scope(handler)
-}
-
 /// Precedes each read of a `View`, which cannot wait.
 pub(crate) fn check_view_read(projection: &str) -> Result<(), Fault> {
     let reads = CURRENT.get();

@@ -37,6 +37,18 @@ impl Node {
         Ok(Box::pin(Reads::confirmed_on(context).scope(run())).await)
     }
 
+    /// Polls an axum handler of the program, whose reads of a `View` are refused until it has caught up.
+    #[doc(hidden)]
+    pub fn in_axum_handler<F: Future>(
+        &self,
+        handler: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        // The views of such a node are always current, and nothing would exempt its commands from the refusal.
+        let reads =
+            if self.0.has_unwaiting_reader { Reads::Unconfirmed } else { Reads::AxumHandler };
+        reads.scope(handler)
+    }
+
     /// All projections of the node.
     pub(super) fn projection_views(&self) -> Views {
         Views::new(self.0.projections.0.iter().map(|projector| projector.folded.clone()).collect())

@@ -146,6 +146,13 @@ fn a_command_of_the_only_service_sees_a_published_event() {
             node.publish(added).await.expect("it is recorded");
             assert_eq!(node.send(PrintReport).await, Ok(count));
         }
+
+        let print = async |State(node): State<Node>| format!("{:?}", node.send(PrintReport).await);
+        let own = Router::new().route("/print", axum::routing::post(print));
+        let router = Routes::new("Shop").merge(own).into_router(node).expect("routes");
+        let request = Request::post("/print").body(Body::empty()).expect("a request");
+        let response = router.oneshot(request).await.expect("a response");
+        assert_eq!(to_bytes(response.into_body(), usize::MAX).await.expect("a body"), "Ok(20)");
     });
 }
 
