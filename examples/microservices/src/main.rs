@@ -58,6 +58,10 @@ struct Options {
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Otherwise cargo reports the dependency as unused.
+#[cfg(debug_assertions)]
+use mimalloc as _;
+
 #[tokio::main]
 async fn main() -> Result<()> {
     // If the arguments name a command for operators, such as `sagas`, this runs it and exits.

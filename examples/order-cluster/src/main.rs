@@ -23,6 +23,10 @@ use order_cluster::service::{self, CLUSTER, readers};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Otherwise cargo reports the dependency as unused.
+#[cfg(debug_assertions)]
+use mimalloc as _;
+
 /// The order service.
 ///
 /// By default it runs a cluster of three processes: acknowledged orders are on the disks of at least two

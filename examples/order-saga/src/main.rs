@@ -63,6 +63,10 @@ struct Options {
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+// Otherwise cargo reports the dependency as unused.
+#[cfg(debug_assertions)]
+use mimalloc as _;
+
 #[tokio::main]
 async fn main() -> Result<()> {
     // If the arguments name a command for operators, this runs it and exits. `rehearsing` gives `sagas check` the
