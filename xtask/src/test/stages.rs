@@ -96,10 +96,12 @@ pub(super) struct Stage {
     pub(super) beside: Vec<Step>,
 }
 
-pub(super) fn of(plan: &Arc<Plan>) -> Result<[Stage; 4]> {
+pub(super) fn of(plan: &Arc<Plan>) -> Result<[Stage; 5]> {
     let mut texts = Stage::default();
     let mut building = Stage::default();
     let mut testing = Stage::default();
+    // Not beside the tests: those of chaos add network interfaces, and Chromium then aborts its open requests.
+    let mut browsing = Stage::default();
     let mut nightly = Stage::default();
     if plan.has(Tier::Quick) {
         texts.steps.push(Step::program("format", cargo_with("fmt --all --check")));
@@ -114,10 +116,10 @@ pub(super) fn of(plan: &Arc<Plan>) -> Result<[Stage; 4]> {
     if plan.has(Tier::Merge) {
         building.beside.push(plan.step("browser", |_| dashboard::install_tools()));
         building.beside.push(plan.step("page", |_| dashboard::check_sources()));
-        testing.beside.push(plan.step("dashboard", test_dashboard));
+        browsing.steps.push(plan.step("dashboard", test_dashboard));
         let doctests = plan.build.cargo("test --doc --no-fail-fast");
-        testing.beside.push(Step::program("doctests", yielding(doctests)));
-        testing.steps.push(plan.step("budget", |plan| budget::check_debug_build(&plan.build)));
+        browsing.beside.push(Step::program("doctests", yielding(doctests)));
+        browsing.steps.push(plan.step("budget", |plan| budget::check_debug_build(&plan.build)));
     }
     if (is_quick || plan.has(Tier::Merge)) && plan.build.compiler != Compiler::Clippy {
         testing.beside.push(plan.step("clippy", lint));
@@ -125,7 +127,7 @@ pub(super) fn of(plan: &Arc<Plan>) -> Result<[Stage; 4]> {
     if plan.has(Tier::Long) {
         nightly.steps = nightly_steps(plan)?;
     }
-    Ok([texts, building, testing, nightly])
+    Ok([texts, building, testing, browsing, nightly])
 }
 
 fn nightly_steps(plan: &Arc<Plan>) -> Result<Vec<Step>> {
@@ -157,7 +159,7 @@ fn nightly_steps(plan: &Arc<Plan>) -> Result<Vec<Step>> {
 }
 
 /// Keeps the steps with these `names`.
-pub(super) fn chosen(stages: [Stage; 4], names: &[String]) -> Result<Vec<Step>> {
+pub(super) fn chosen(stages: [Stage; 5], names: &[String]) -> Result<Vec<Step>> {
     let sides = stages.into_iter().flat_map(|stage| [stage.steps, stage.beside]);
     let mut steps: Vec<_> = sides.flatten().collect();
     let known: Vec<_> = steps.iter().map(Step::name).collect();
@@ -246,7 +248,7 @@ mod tests {
     use super::*;
     use crate::test::{Args, build::Scope};
 
-    fn stages(args: &Args) -> Result<[Stage; 4]> {
+    fn stages(args: &Args) -> Result<[Stage; 5]> {
         let workspace = Workspace::load()?;
         let build = Build { scope: Scope::Workspace, compiler: args.compiler(), workspace };
         of(&Arc::new(Plan { tiers: args.tiers(), build, report: Report::new(true) }))
@@ -267,6 +269,15 @@ mod tests {
         assert_eq!(plain, ["format", "tidy", "build", "servers", "tests"]);
         assert!(rest.contains(&"clippy") && !rest.contains(&"instructions"), "{rest:?}");
         assert!([quick, plain, rest].concat().iter().all(|step| long.contains(step)));
+        Ok(())
+    }
+
+    #[test]
+    fn the_browser_never_runs_beside_the_tests() -> Result<()> {
+        for stage in stages(&Args { rest: true, ..Args::default() })? {
+            let names: Vec<_> = stage.steps.iter().chain(&stage.beside).map(Step::name).collect();
+            assert!(!(names.contains(&"tests") && names.contains(&"dashboard")), "{names:?}");
+        }
         Ok(())
     }
 
