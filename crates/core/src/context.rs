@@ -85,6 +85,25 @@ pub struct Context {
     /// Set if the command is a send or a step of another application. No nested call inherits it.
     #[doc(hidden)]
     pub receipt: Option<Arc<ReceiptRecord>>,
+    /// Set if the command comes from an HTTP route, with a key. No nested call inherits it.
+    #[doc(hidden)]
+    pub request: RouteRequest,
+}
+
+/// What identifies an HTTP request in each release, whichever command serves its route.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RouteRequest {
+    /// A hash of the route; zero if the call comes from no route.
+    pub route: u64,
+    /// The digest of what the client has sent; zero if there is none. Only the runtime knows its format.
+    pub digest: u64,
+    /// The command in whose scope the key is recorded, if another command has served the route before.
+    pub key_scope: Option<Arc<str>>,
+}
+
+impl RouteRequest {
+    /// The value for a call that comes from no route.
+    pub const NONE: Self = Self { route: 0, digest: 0, key_scope: None };
 }
 
 /// The record by which the effect of a command names the send or the step of another application that it answers. Only

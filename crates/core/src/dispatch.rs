@@ -87,6 +87,7 @@ pub static NO_CONTEXT: Context = Context {
     after: None,
     job: JobHandle::NONE,
     receipt: None,
+    request: crate::RouteRequest::NONE,
 };
 
 /// Runs handlers without a [`Tx`](crate::Tx) on this node, in the caller's task.

@@ -48,7 +48,9 @@ pub use context::{
 #[doc(hidden)]
 pub use context::{EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId};
 #[doc(hidden)]
-pub use context::{HandlerScope, JobHandle, ReceiptRecord, ViewSet, ViewsReadBy, key_owners};
+pub use context::{
+    HandlerScope, JobHandle, ReceiptRecord, RouteRequest, ViewSet, ViewsReadBy, key_owners,
+};
 pub use dispatch::{
     CatchPanic, Dispatch, IN_PLACE_BYTES, NO_CONTEXT, PlainDispatch, Registry, Replied, Slot,
     TypeMap, check, deliver_recorded, handler_panicked, panic_message,

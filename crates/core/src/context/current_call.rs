@@ -222,6 +222,8 @@ impl Context {
         if self.key_of_handler.take() == self.key {
             self.key = None;
         }
+        // A context that a handler passes on may have the request that has led to the handler.
+        self.request = super::RouteRequest::NONE;
         self
     }
 
