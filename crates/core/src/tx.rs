@@ -38,9 +38,9 @@ pub use self::staged::Staged;
 use crate::id::delivery_id;
 use crate::stream::KeyCheck;
 use crate::{
-    Aggregate, AlikeVariants, Condition, Context, Event, EventIdentity, EventMeta, Fault,
-    FaultCode, FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position,
-    RecordedEvent, Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
+    Aggregate, AlikeVariants, Condition, Context, Event, EventMeta, EventShape, Fault, FaultCode,
+    FoldError, Folds, HashKey, IdCheck, MessageId, NewEvent, Offset, Position, RecordedEvent,
+    Stream, StreamEvent, StreamKey, StreamName, Tag, Timestamp, read_back,
 };
 
 /// The transaction of one command or delivery: the events that it records, and their conditions.
@@ -159,7 +159,7 @@ impl Tx {
     where
         E::Stream: Aggregate + Folds<E>,
     {
-        let event = new_event(&event)?;
+        let event = self.shared.new_event(&event)?;
         let stream = event.0.stream.clone();
         self.shared.staged().check_absent(&stream, E::NAME)?;
         Loaded::begin(self.shared.clone(), stream, event)
@@ -318,9 +318,15 @@ impl TxState {
         self.staged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// As [`new_event`], if the source admits the type.
+    #[inline]
+    fn new_event<E: Event>(&self, event: &E) -> Result<(NewEvent, E), Fault> {
+        self.source.admit_event(std::any::TypeId::of::<E>(), EventShape::of::<E>)?;
+        new_event(event)
+    }
+
     fn stage<E: StreamEvent>(&self, event: &E) {
-        self.source.note_appended(EventIdentity::of::<E>());
-        let encoded = new_event(event);
+        let encoded = self.new_event(event);
         let mut staged = self.staged();
         let place = E::Stream::place_of(E::NAME);
         let pushed = encoded.and_then(|(event, _)| {

@@ -139,7 +139,7 @@ impl<A: Aggregate> Loaded<A> {
     {
         let version = self.version + 1;
         let (state, bytes) =
-            self.shared.append_to(&self.stream, state, version, super::new_event(event)?)?;
+            self.shared.append_to(&self.stream, state, version, self.shared.new_event(event)?)?;
         (self.state, self.version, self.bytes) = (Arc::new(state), version, bytes);
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::folded::Folded;
 use super::staged::{ExpectedStream, StagedState};
-use super::{TxState, new_event, unreadable};
+use super::{TxState, unreadable};
 use crate::{Aggregate, Fault, Folds, NewEvent, StreamEvent, StreamName};
 
 /// An aggregate that a transaction has loaded, with which it appends events to the stream.
@@ -76,7 +76,7 @@ impl<A: Aggregate> Loaded<A> {
         let state = Some(self.take_state()?);
         let version = self.version + 1;
         let (state, bytes) =
-            self.shared.append_to(&self.stream, state, version, new_event(&event)?)?;
+            self.shared.append_to(&self.stream, state, version, self.shared.new_event(&event)?)?;
         (self.state, self.version) = (Arc::new(state), version);
         self.bytes += bytes;
         self.stage_state();

@@ -57,7 +57,10 @@ impl<A: Aggregate> Opened<A> {
                 loaded.push(event)?;
                 Ok(loaded)
             }
-            None => Loaded::begin(self.shared, self.stream, super::new_event(&event)?),
+            None => {
+                let event = self.shared.new_event(&event)?;
+                Loaded::begin(self.shared, self.stream, event)
+            }
         }
     }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{IndexName, StagedPerson};
 use crate::stream::KeyCheck;
 use crate::{
-    Aggregate, AttemptId, Boundary, Condition, EventIdentity, EventShape, Fault, FaultCode, Offset,
-    RecordedEvent, SnapshotCodec, StreamKey, StreamName,
+    Aggregate, AttemptId, Boundary, Condition, EventShape, Fault, FaultCode, Offset, RecordedEvent,
+    SnapshotCodec, StreamKey, StreamName,
 };
 
 pub(super) type Reading<'a, T> = Pin<Box<dyn Future<Output = Result<T, Fault>> + Send + 'a>>;
@@ -53,10 +53,12 @@ pub trait Source: Send + Sync + 'static {
         let (_, _) = (stream, state);
     }
 
-    /// Notes the type of an event that is appended without its aggregate, which may fold another type of that name.
+    /// Checks that an event of the type `id` may be recorded, and prepares its entry in the journal's catalog.
     #[doc(hidden)]
-    fn note_appended(&self, event: EventIdentity) {
-        let _ = event;
+    fn admit_event(&self, id: TypeId, shape: fn() -> EventShape) -> Result<(), Fault> {
+        let _ = id;
+        let _ = shape;
+        Ok(())
     }
 
     /// True if streams have owners, so that a transaction must call [`check_tenant`](Self::check_tenant).

@@ -3,8 +3,10 @@
 //! There are two kinds. The `append` functions record one event in its stream, as when the program publishes an event.
 //! The `request` functions commit writes for an operator or for the runtime itself, such as the record of a pause.
 
+use std::any::TypeId;
+
 use catga_core::{
-    Condition, Context, Event, EventIdentity, Fault, FaultCode, IndexCheck, MessageId, NO_CONTEXT,
+    Condition, Context, Event, EventShape, Fault, FaultCode, IndexCheck, MessageId, NO_CONTEXT,
     NewEvent, Offset, Outcome, Source, StreamPlace, Timestamp, Tx, count_side_effects, new_event,
 };
 use catga_engine::RecordWrite;
@@ -21,7 +23,7 @@ impl Commands {
     /// Appends a published event to its stream, without an expected version. Fails if the aggregate could not fold the
     /// event there, as when the event creates the aggregate and the stream already exists.
     pub(crate) async fn append<E: Event>(&self, event: &E) -> Result<(), Fault> {
-        self.streams.note_appended(EventIdentity::of::<E>());
+        self.streams.admit_event(TypeId::of::<E>(), EventShape::of::<E>)?;
         let (event, _) = new_event(event)?;
         self.append_encoded(event, E::NAME, E::place_in_stream(), E::INDEX_CHECK).await
     }

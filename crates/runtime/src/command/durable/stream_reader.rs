@@ -8,11 +8,12 @@
 //! Commands also take turns at a *tag*: a label on events, which a handler passes to `tx.require`. A tag gets a queue
 //! only after a conflict on it.
 
+use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, AttemptId, Condition, EventIdentity, Fault,
+    AggregateSlice, AggregateState, AggregateType, AttemptId, Condition, EventShape, Fault,
     IndexName, Offset, SnapshotCodec, Source, Staged, StagedPerson, StreamKey, StreamName,
     StreamSlice,
 };
@@ -271,8 +272,8 @@ impl Source for StreamReader {
         self.streams.offer_snapshot(stream, state, codec);
     }
 
-    fn note_appended(&self, event: EventIdentity) {
-        self.streams.note_appended(event);
+    fn admit_event(&self, id: TypeId, shape: fn() -> EventShape) -> Result<(), Fault> {
+        self.streams.admit_event(id, shape)
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {

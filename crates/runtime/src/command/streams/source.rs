@@ -7,10 +7,11 @@
 //! Nothing here waits for other commands. A command has already waited in the stream's [queue](super::queues) before it
 //! calls this source.
 
+use std::any::TypeId;
 use std::sync::Arc;
 
 use catga_core::{
-    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventIdentity, Fault,
+    AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventShape, Fault,
     FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamKey, StreamName,
     StreamSlice,
 };
@@ -106,10 +107,11 @@ impl Source for Streams {
         }
     }
 
-    fn note_appended(&self, event: EventIdentity) {
+    fn admit_event(&self, _id: TypeId, shape: fn() -> EventShape) -> Result<(), Fault> {
         if let Some(name_collisions) = self.releases.name_collisions.get() {
-            name_collisions.twins.add(event);
+            name_collisions.twins.add(shape().identity);
         }
+        Ok(())
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {

@@ -1,9 +1,10 @@
 //! The call that `node.append(…)` returns, which records events in one stream without a handler.
 
+use std::any::TypeId;
 use std::marker::PhantomData;
 
 use catga_core::{
-    Context, EventIdentity, Fault, Offset, Outcome, Position, Source, StreamEvent, Timestamp,
+    Context, EventShape, Fault, Offset, Outcome, Position, Source, StreamEvent, Timestamp,
     count_side_effects, new_event,
 };
 use catga_host::{BoxFuture, timeout};
@@ -78,8 +79,9 @@ impl<'a, S> Appending<'a, S> {
 
     /// Adds `events`. Their type may differ from that of the earlier events.
     pub fn and<E: StreamEvent<Stream = S>>(mut self, events: impl IntoIterator<Item = E>) -> Self {
-        self.node.commands.streams.note_appended(EventIdentity::of::<E>());
+        let streams = &self.node.commands.streams;
         self.append = self.append.and_then(|mut append| {
+            streams.admit_event(TypeId::of::<E>(), EventShape::of::<E>)?;
             append.index_check = E::INDEX_CHECK;
             for event in events {
                 append.push(new_event(&event)?.0, E::place_in_stream())?;
