@@ -70,6 +70,14 @@ pub enum StartFault {
         /// The option that differs, or the event that has two methods.
         reason: String,
     },
+    /// A subscriber, an outbox or an inbox differs from the recorded ones, and could repeat or miss events.
+    #[error("the subscriber `{name}` {reason}")]
+    ChangedSubscriber {
+        /// The name.
+        name: &'static str,
+        /// The difference, and the line that declares it.
+        reason: String,
+    },
     /// A subscriber with `each = "cluster"` subscribes to an ephemeral event.
     #[error(
         "the subscriber `{name}` has `each = \"cluster\"`, but its event `{event}` is \

@@ -24,6 +24,7 @@ mod module;
 mod overrides;
 mod shards;
 mod start;
+mod subscribers;
 mod wiring;
 
 use std::any::type_name;

@@ -8,35 +8,33 @@
 //!
 //! The subscriber `mail` sends a mail for each event `order.placed`. A release renames it to `confirmations`.
 //!
-//! 1. The cursor of `mail` stays in the journal, but no node runs `mail`. Such a subscriber is *ownerless*, and the
-//!    health reports it.
-//! 2. `confirmations` starts as a new subscriber. It pauses if it would get an event that `mail` may have processed.
-//! 3. An operator runs `subscribers hand-over mail confirmations`. In this *handover*, `mail` is the *predecessor* and
-//!    `confirmations` is the *successor*.
-//! 4. `confirmations` continues at the cursor of `mail`, with the dead letters of `mail`. An event that `mail` may have
+//! 1. The start is refused, since `mail` is gone and `confirmations` is new. The program declares the rename.
+//! 2. `confirmations` takes over. In this *handover*, `mail` is the *predecessor* and `confirmations` is the
+//!    *successor*.
+//! 3. `confirmations` continues at the cursor of `mail`, with the dead letters of `mail`. An event that `mail` may have
 //!    attempted keeps the idempotency key that it had then.
-//! 5. If a rollback runs `mail` again, `mail` takes the cursor and the dead letters back.
+//! 4. If a rollback runs `mail` again, `mail` takes the cursor and the dead letters back.
+//!
+//! If a release drops `mail` instead, its cursor stays in the journal. Such a subscriber is *ownerless*, and the health
+//! reports it until an operator removes it or hands it over.
 //!
 //! `docs/reference/subscriber-rules.md` has the rules as users see them.
 //!
 //! # Modules
 //!
-//! The types of events that a subscriber takes:
+//! What releases know of each other:
 //!
-//! - [`event_names`] records these types in the journal, where other releases can read them.
-//! - [`added_events`] warns when events of a new type are skipped, because the delivering node runs an older release.
+//! - [`declarations`] has the renames and retirements that the program declares.
+//! - [`releases`] records the subscribers of each release in the journal.
+//! - [`start_check`] compares a starting release with those, and [`adoption`] records it.
+//! - [`awaited_events`] keeps a subscriber from passing an event that only another release can deliver.
+//! - [`event_names`] records up to which offset a subscriber took each type of event.
 //!
-//! Before a handover (steps 1 and 2):
+//! The handover:
 //!
 //! - [`ownerless`] finds and reports ownerless subscribers.
-//! - [`other_names`] pauses `confirmations` until an operator has decided about `mail`.
-//! - [`overlap`] reports repeated work under balanced execution, where subscribers run on any node and the pause cannot
-//!   always prevent it.
-//!
-//! The handover (steps 3 to 5):
-//!
 //! - [`admin`] checks and records an operator's request to hand over or to remove a subscriber.
-//! - [`handover`] carries the request out, and reverses it after a rollback.
+//! - [`handover`] carries out such a request or a declared rename, and reverses it after a rollback.
 //! - [`inheritance`] merges the progress of `mail` into that of `confirmations`.
 //! - [`former_names`] remembers which events keep `mail` in their idempotency keys.
 //! - [`turns`] records which of the two names has delivered last.
@@ -45,18 +43,18 @@
 //! Joining several subscribers into one, which a handover cannot do:
 //!
 //! - [`past_cursors`] lets a method with `past_name = "mail"` continue at the cursor of `mail`.
-//! - [`undeclared_join`] pauses a joined subscriber that lacks the option `past_name`.
 
-pub(crate) mod added_events;
 mod admin;
+mod adoption;
+pub(crate) mod awaited_events;
+pub(crate) mod declarations;
 pub(crate) mod event_names;
 pub(crate) mod former_names;
 pub(crate) mod handover;
 pub(crate) mod inheritance;
-pub(crate) mod other_names;
-pub(crate) mod overlap;
 pub(crate) mod ownerless;
 pub(crate) mod ownerless_files;
 pub(crate) mod past_cursors;
+mod releases;
+mod start_check;
 pub(crate) mod turns;
-pub(crate) mod undeclared_join;

@@ -25,8 +25,7 @@ use super::delivery::target::SubscriptionTarget;
 use super::delivery::window::Concurrency;
 use super::each_node::node_cursor::NodeCursor;
 use super::each_node::node_subscriber::NodeSubscriber;
-use super::renames::added_events;
-use crate::base::race::unless;
+use super::renames::awaited_events::AllEvents;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::command::lineage::Lineage;
@@ -38,6 +37,10 @@ pub(crate) struct Subscription {
     pub(super) name: &'static str,
     /// The event types that the subscriber takes, by their stored names, such as `order.placed`.
     pub(super) events: &'static [&'static str],
+    /// The event types that the subscriber takes in any release. Set before the task starts.
+    pub(super) all_events: OnceLock<AllEvents>,
+    /// The former names that the program declares with `renamed_subscriber`. Set before the task starts.
+    pub(super) renamed_from: OnceLock<Vec<&'static str>>,
     /// The stream categories in which these events are recorded, such as `order` for `order/7`. Empty if unknown.
     pub(super) categories: &'static [&'static str],
     pub(super) each: Each,
@@ -121,6 +124,8 @@ impl Subscription {
         Self {
             name,
             events,
+            all_events: OnceLock::new(),
+            renamed_from: OnceLock::new(),
             categories: &[],
             each,
             from: StartFrom::Now,
@@ -150,12 +155,7 @@ impl Subscription {
     pub(super) async fn run(self: Arc<Self>, commands: Arc<Commands>, head_at_start: Offset) {
         let _ended = EndedGuard(&self);
         match self.each {
-            Each::Cluster => {
-                // `watch` runs beside the owner's loop, and never ends by itself. It warns of events that are skipped
-                // because the delivering node runs a release that does not take their type.
-                let watch = Box::pin(added_events::watch(&self, &commands.node, head_at_start));
-                unless(watch, Owner::run(self.clone(), commands.clone(), head_at_start)).await;
-            }
+            Each::Cluster => Owner::run(self.clone(), commands.clone(), head_at_start).await,
             // This is `Each::Node`. The enum is non-exhaustive, but core and runtime always have the same version.
             _ => NodeSubscriber::run(&self, &commands, head_at_start).await,
         }
@@ -164,6 +164,11 @@ impl Subscription {
     /// The names and past names of all cluster-wide subscribers of the program.
     pub(super) fn siblings(&self) -> &[String] {
         self.siblings.get().map_or(&[], Vec::as_slice)
+    }
+
+    /// The former names that the program declares with `renamed_subscriber`.
+    pub(super) fn renamed_from(&self) -> &[&'static str] {
+        self.renamed_from.get().map_or(&[], Vec::as_slice)
     }
 
     /// The cursor at which the subscriber begins if it has none yet.

@@ -10,6 +10,7 @@ use catga_journal::Journal;
 use super::delivery::interruption;
 use super::each_node::cursor_store::CursorStore;
 use super::each_node::node_cursors::{self, NodeCursors};
+use super::renames::declarations::Declarations;
 use super::renames::ownerless::ForeignCursors;
 use super::renames::ownerless_files::OwnerlessFiles;
 use super::{SIGNALLED, Subscription, backlog};
@@ -25,6 +26,7 @@ const CURSOR_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     pub(super) all: Vec<Arc<Subscription>>,
+    pub(crate) declarations: Declarations,
     /// The stored cursors of the node subscribers.
     pub(super) cursors: NodeCursors,
     /// The subscribers that have a cursor in the journal, but are missing from this node's program.
@@ -62,9 +64,7 @@ impl Subscriptions {
         let node_subscribers =
             self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
 
-        let names: Vec<_> =
-            node_subscribers.clone().flat_map(|subscription| subscription.cursor_names()).collect();
-        let ownerless = OwnerlessFiles::find(store, &names)
+        let ownerless = OwnerlessFiles::find(store, &self.node_cursor_names())
             .map_err(|error| node_cursors::unreadable(&error))?;
         self.ownerless_files = Some(Arc::new(ownerless));
 
@@ -85,8 +85,11 @@ impl Subscriptions {
 
         let siblings: Vec<_> = self.recorded_names().map(ToOwned::to_owned).collect();
         let spawn = |subscription: &Arc<Subscription>| {
-            // This cannot fail, since a node starts only once.
+            // Neither `set` can fail, since a node starts only once.
             let _ = subscription.siblings.set(siblings.clone());
+            let renames = self.declarations.renamed.iter();
+            let own = renames.filter(|rename| rename.name == subscription.name);
+            let _ = subscription.renamed_from.set(own.map(|rename| rename.former).collect());
             let run = subscription.clone().run(commands.clone(), head_at_start);
             host.spawn("subscriber", Box::pin(run))
         };
@@ -152,6 +155,12 @@ impl Subscriptions {
     /// each `past_name` that its methods declare.
     pub(super) fn recorded_names(&self) -> impl Iterator<Item = &'static str> {
         self.cluster_wide().flat_map(|subscription| subscription.cursor_names())
+    }
+
+    /// The names under which this program keeps cursors in files.
+    pub(super) fn node_cursor_names(&self) -> Vec<&'static str> {
+        let on_node = self.all.iter().filter(|subscription| !subscription.is_cluster_wide());
+        on_node.flat_map(|subscription| subscription.cursor_names()).collect()
     }
 
     pub(crate) fn has_cluster_wide(&self, name: &str) -> bool {

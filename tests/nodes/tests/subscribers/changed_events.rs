@@ -44,7 +44,10 @@ fn queued_events_of_the_former_type_stay_until_they_are_discarded() {
         probe.fail_only([1]);
         run(parcels(&probe, "node1", &["ship"]), &[1, 2, 3, 4, 5]).await.shutdown().await;
         run(parcels(&probe, "node1", &[]), &[6]).await.shutdown().await;
-        let node = run(parcels(&probe, "node1", &[]).service(|_| Changed), &[]).await;
+        let changed = || parcels(&probe, "node1", &[]).service(|_| Changed);
+        let error = changed().data_dir("/data").start().await.expect_err("refused").to_string();
+        assert!(error.contains(r#".retired_subscription("ship", "parcel.ordered")"#), "{error}");
+        let node = run(changed().retired_subscription("ship", "parcel.ordered"), &[]).await;
         retry(&node).await;
         let letter = node.dead_letters("ship").await.expect("listed").pop().expect("it stays");
         assert!(letter.error.contains("no longer takes `parcel.ordered`"), "{letter:?}");
@@ -64,7 +67,10 @@ fn unpublished_events_of_the_former_type_become_dead_letters() {
         let with = |outbox| parcels(&probe, "node1", &[]).publish(outbox);
         broker.stop();
         run(with(outbox().event::<Ordered>()), &[1, 2]).await.shutdown().await;
-        run(with(outbox()), &[3]).await.shutdown().await;
+        run(with(outbox()).retired_subscription("ship", "parcel.ordered"), &[3])
+            .await
+            .shutdown()
+            .await;
         broker.resume();
         let letters = run(with(outbox()), &[4]).await.dead_letters("ship").await.expect("listed");
         assert_eq!(Vec::from_iter(letters.iter().map(|it| it.parked)), [1]);
@@ -72,32 +78,26 @@ fn unpublished_events_of_the_former_type_become_dead_letters() {
 }
 
 #[test]
-fn event_that_an_owner_of_the_former_release_passes_over_is_a_finding() {
+fn outbox_of_the_former_release_passes_no_event_of_an_added_type() {
     // An order follows each election. Only the node 1 publishes orders.
-    let cases: [(&[usize], bool); 4] =
-        [(&[1], false), (&[1, 0], false), (&[0], true), (&[1, 0, 1], true)];
-    for (leaders, is_reported) in cases {
+    let cases: [&[usize]; 3] = [&[1], &[0, 1], &[1, 0, 0, 1]];
+    for leaders in cases {
         catga_testkit::run(3, async move |host| {
             let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-            let outbox = || Outbox::new("out", MemoryBroker::new().topic("out")).event::<Shipped>();
-            let start = |it, outbox| {
-                cluster.start(it, parcels(&probe, NAMES[it], &["ship"]).publish(outbox))
-            };
+            let topic = MemoryBroker::new().topic("out");
+            let outbox = || Outbox::new("out", topic.clone()).event::<Shipped>();
+            let start =
+                |it, outbox| cluster.start(it, parcels(&probe, NAMES[it], &[]).publish(outbox));
             let older = start(0, outbox()).await;
-            let order = async |number| {
-                older.send(OrderItem { parcel: "a".to_owned(), number }).await.expect("ordered");
-                older.host().sleep(MOMENT).await;
-            };
-            order(1).await;
             let newer = start(1, outbox().event::<Ordered>()).await;
-            for (&leader, number) in leaders.iter().zip(2..) {
+            for (&leader, number) in leaders.iter().zip(1..) {
                 cluster.log().elect(Some(leader));
                 newer.host().sleep(MOMENT).await;
-                order(number).await;
+                older.send(OrderItem { parcel: "a".to_owned(), number }).await.expect("ordered");
+                older.host().sleep(MOMENT).await;
             }
-            let findings = newer.health().findings;
-            let is_found = findings.iter().any(|it| it.code == "events-passed-over");
-            assert_eq!(is_found, is_reported, "{leaders:?}: {findings:?}");
+            assert_eq!(topic.messages().len(), leaders.len(), "{leaders:?}");
+            assert_eq!(newer.health().findings, []);
         });
     }
 }

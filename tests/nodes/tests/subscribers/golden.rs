@@ -29,6 +29,9 @@ async fn release(dir: &Path, names: &[&'static str], number: u64) -> (Node, Vec<
     for (name, topic) in names.iter().zip(&topics) {
         builder = builder.publish(Outbox::new(name, topic.clone()).event::<Rung>());
     }
+    if names.contains(&"renamed") {
+        builder = builder.retired_subscriber("former");
+    }
     let node = builder.start().await.expect("it starts");
     node.publish(Rung { number }).await.expect("recorded");
     let published = || {

@@ -1,6 +1,7 @@
 //! Subscribers of each node and of the cluster, with their dead letters and renames. Inboxes and outboxes are tested in
 //! [`bridges`].
 
+mod added_events;
 mod bridges;
 mod changed_events;
 mod cluster_subscribers;

@@ -41,6 +41,7 @@ async fn start<const RELEASE: usize>(dir: &Path, fails_at: Option<u64>) -> (Node
     let attempts = Attempts::default();
     let print = Print::<RELEASE> { attempts: attempts.clone(), fails_at };
     let builder = Catga::builder().name("golden").subscriber(print);
+    let builder = if RELEASE == 0 { builder } else { builder.retired_subscriber("print") };
     let builder = builder.data_dir(DataDir::new(dir).segment_bytes(4096));
     (builder.start().await.expect("it starts"), attempts)
 }

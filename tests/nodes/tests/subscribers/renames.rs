@@ -46,8 +46,19 @@ impl<const RELEASE: usize> Subscriber for Charge<RELEASE> {
     }
 }
 
-fn charging<const RELEASE: usize>(keys: &Keys) -> Builder {
+fn undeclared<const RELEASE: usize>(keys: &Keys) -> Builder {
     Catga::builder().subscriber(Charge::<RELEASE>(keys.clone()))
+}
+
+/// The second release renames the subscriber.
+fn charging<const RELEASE: usize>(keys: &Keys) -> Builder {
+    let builder = undeclared::<RELEASE>(keys);
+    if RELEASE == 0 { builder } else { builder.renamed_subscriber("charge", "bill") }
+}
+
+/// `bill` runs as a new subscriber, until an operator hands `charge` over.
+fn replaced(keys: &Keys) -> Builder {
+    undeclared::<1>(keys).retired_subscriber("charge")
 }
 
 async fn order(node: &Node, number: u64) {
@@ -93,15 +104,13 @@ fn event_in_flight_keeps_its_key_in_a_rolling_rename() {
         cluster.log().elect(Some(1));
         let _last = start(0, charging::<1>(&keys)).await;
         host.sleep(MOMENT).await;
-        newer[0].hand_over_subscriber("charge", "bill").await.expect("recorded");
-        host.sleep(MOMENT).await;
-        let keys = keys.lock();
-        assert_eq!(keys[..1], keys[1..]);
+        assert_eq!(newer[0].health().findings, []);
+        assert_repeated(&keys.lock());
     });
 }
 
 #[test]
-fn handover_of_a_canary_that_never_delivered_changes_no_key() {
+fn abandoned_canary_of_a_rename_changes_no_key() {
     for has_led in [false, true] {
         catga_testkit::run(5, async move |host| {
             let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
@@ -118,9 +127,9 @@ fn handover_of_a_canary_that_never_delivered_changes_no_key() {
             }
             canary.shutdown().await;
             let node = cluster.start(1, on(1, charging::<0>(&keys))).await;
-            node.hand_over_subscriber("bill", "charge").await.expect("recorded");
             cluster.log().elect(Some(1));
             host.sleep(MOMENT).await;
+            assert_eq!(node.ownerless_subscribers().await.expect("listed"), []);
             assert_repeated(&keys.lock());
         });
     }
@@ -137,12 +146,12 @@ async fn run(host: &Arc<VirtualHost>, builder: Builder) -> Node {
 }
 
 /// `charge` has processed an event, and `bill` is attempting the next.
-async fn renamed(host: &Arc<VirtualHost>, keys: &Keys) -> Node {
+async fn renamed(host: &Arc<VirtualHost>, next: Builder) -> Node {
     let node = run(host, charging::<0>(&Keys::default())).await;
     order(&node, 1).await;
     host.sleep(MOMENT).await;
     node.shutdown().await;
-    let node = run(host, charging::<1>(keys)).await;
+    let node = run(host, next).await;
     order(&node, HANGS).await;
     host.sleep(MOMENT).await;
     node
@@ -152,26 +161,47 @@ async fn renamed(host: &Arc<VirtualHost>, keys: &Keys) -> Node {
 fn successor_keeps_its_key_if_a_release_with_a_new_sibling_ends_the_handover() {
     catga_testkit::run(6, async |host| {
         let keys = Keys::default();
-        let node = renamed(&host, &keys).await;
+        let node = renamed(&host, replaced(&keys)).await;
         node.hand_over_subscriber("charge", "bill").await.expect("recorded");
         node.shutdown().await;
         let sibling = Outbox::new("out", MemoryBroker::new().topic("out")).event::<Shipped>();
-        let _node = run(&host, charging::<1>(&keys).publish(sibling)).await;
+        let _node = run(&host, replaced(&keys).publish(sibling)).await;
         assert_repeated(&keys.lock());
     });
 }
 
 #[test]
-fn rollback_pauses_at_the_event_in_flight_and_keeps_its_key() {
+fn rollback_keeps_the_key_of_the_event_in_flight() {
     catga_testkit::run(7, async |host| {
         let keys = Keys::default();
-        renamed(&host, &keys).await.shutdown().await;
+        renamed(&host, charging::<1>(&keys)).await.shutdown().await;
         let node = run(&host, charging::<0>(&keys)).await;
-        assert!(has_finding(&node, "subscriber-paused"));
-        node.hand_over_subscriber("bill", "charge").await.expect("recorded");
-        host.sleep(MOMENT).await;
+        assert_eq!(node.dead_letters("charge").await.expect("listed").len(), 1);
         assert_repeated(&keys.lock());
     });
+}
+
+#[test]
+fn undeclared_rename_is_refused_and_the_former_release_still_starts() {
+    catga_testkit::run(8, async |host| {
+        let keys = Keys::default();
+        run(&host, charging::<0>(&keys)).await.shutdown().await;
+        let start = undeclared::<1>(&keys).host(host.clone()).data_dir("/data").start();
+        let error = start.await.expect_err("it may be a rename").to_string();
+        assert!(error.contains(r#".renamed_subscriber("charge", "bill")"#), "{error}");
+        assert!(error.contains(r#".retired_subscriber("charge")"#), "{error}");
+        assert_eq!(run(&host, charging::<0>(&keys)).await.health().findings, []);
+    });
+}
+
+#[tokio::test]
+async fn declaration_that_contradicts_the_program_is_refused() {
+    let builder = undeclared::<0>(&Keys::default())
+        .renamed_subscriber("former", "bill")
+        .retired_subscriber("charge")
+        .retired_subscription("charge", "parcel.ordered");
+    let error = builder.start().await.expect_err("they are wrong");
+    assert_eq!(error.faults().len(), 3, "{error}");
 }
 
 async fn start_in(dir: &Path, builder: Builder) -> Node {
@@ -191,7 +221,7 @@ async fn write(dir: &Path) {
     order(&node, 1).await;
     wait_until_letters(&node, "charge", 1).await;
     node.shutdown().await;
-    let node = start_in(dir, charging::<1>(&keys)).await;
+    let node = start_in(dir, replaced(&keys)).await;
     order(&node, 2).await;
     wait_until_letters(&node, "bill", 1).await;
     node.hand_over_subscriber("charge", "bill").await.expect("recorded");
@@ -256,89 +286,56 @@ fn handover_that_would_pass_over_an_event_is_rejected() {
 }
 
 #[test]
-fn balanced_nodes_pause_a_new_name_unless_the_programs_have_nothing_in_common() {
-    for is_same in [true, false] {
-        catga_testkit::run(4, async |host| {
-            let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-            let program = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
-            let leader = cluster.start(0, program(0, &[])).await;
-            let older = cluster.start(1, program(1, &["ship"])).await;
-            host.sleep(MOMENT).await;
-            let keys = Keys::default();
-            let newer = if is_same { program(2, &[]) } else { Catga::builder().balanced() };
-            let newer = cluster.start(2, newer.subscriber(Charge::<0>(keys.clone()))).await;
-            host.sleep(MOMENT).await;
-            order(&leader, 1).await;
-            host.sleep(MOMENT).await;
-            assert_eq!((probe.numbers("ship"), keys.lock().is_empty()), (vec![1], is_same));
-            assert_eq!(has_finding(&newer, "subscriber-paused"), is_same);
-            older.shutdown().await;
-            host.sleep(20 * MOMENT).await;
-            assert_eq!(has_finding(&newer, "subscribers-overlap"), !is_same);
-        });
-    }
+fn balanced_nodes_refuse_a_new_name_unless_the_programs_have_nothing_in_common() {
+    catga_testkit::run(4, async |host| {
+        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
+        let program = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
+        let leader = cluster.start(0, program(0, &[])).await;
+        let _older = cluster.start(1, program(1, &["ship"])).await;
+        host.sleep(MOMENT).await;
+        let keys = Keys::default();
+        let same = program(2, &[]).subscriber(Charge::<0>(keys.clone()));
+        let error = cluster.try_start(2, same).await.expect_err("it may be a rename").to_string();
+        assert!(error.contains(r#".renamed_subscriber("ship", "charge")"#), "{error}");
+
+        let _other = cluster.start(2, undeclared::<0>(&keys).balanced()).await;
+        host.sleep(MOMENT).await;
+        order(&leader, 1).await;
+        host.sleep(MOMENT).await;
+        assert_eq!((probe.numbers("ship"), keys.lock().len()), (vec![1], 1));
+    });
 }
 
 #[test]
-fn event_that_a_balanced_node_attempts_during_the_pause_keeps_its_key() {
+fn event_that_a_balanced_node_attempts_during_a_rolling_rename_keeps_its_key() {
     catga_testkit::run(4, async |host| {
         let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
         let (on, keys) = (|it: usize| parcels(&probe, NAMES[it], &[]).balanced(), Keys::default());
         let leader = cluster.start(0, on(0)).await;
         let older = cluster.start(1, on(1).subscriber(Charge::<0>(keys.clone()))).await;
         host.sleep(MOMENT).await;
-        let newer = cluster.start(2, on(2).subscriber(Charge::<1>(keys.clone()))).await;
+        let renamed = on(2).subscriber(Charge::<1>(keys.clone()));
+        let _newer = cluster.start(2, renamed.renamed_subscriber("charge", "bill")).await;
         host.sleep(MOMENT).await;
         order(&leader, HANGS).await;
         host.sleep(MOMENT).await;
         older.shutdown().await;
         let _upgraded = cluster.start(1, on(1)).await;
-        host.sleep(MOMENT).await;
-        newer.hand_over_subscriber("charge", "bill").await.expect("recorded");
-        host.sleep(MOMENT).await;
+        host.sleep(8 * MOMENT).await;
         let keys = keys.lock();
         assert_eq!(keys[..1], keys[1..]);
     });
 }
 
 #[test]
-fn removed_canary_pauses_again_on_a_balanced_node() {
+fn rename_of_the_only_subscriber_of_a_balanced_program_is_refused() {
     catga_testkit::run(4, async |host| {
-        let (cluster, probe) = (TestCluster::in_memory(&host), DeliveryProbe::new(&host));
-        let on = |it: usize, names: &[&str]| parcels(&probe, NAMES[it], names).balanced();
-        let mut nodes = cluster.start_all(|it| on(it, &["ship"])).await;
-        for number in [1, 2] {
-            for name in ["notify", "ship"] {
-                order(&nodes[0], number).await;
-                nodes[2].shutdown().await;
-                nodes[2] = cluster.start(2, on(2, &[name])).await;
-                host.sleep(MOMENT).await;
-            }
-            nodes[0].remove_subscriber("notify").await.expect("removed");
-        }
-        assert_eq!((probe.numbers("ship").len(), probe.numbers("notify")), (4, vec![]));
+        let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
+        let on =
+            |it: usize, builder: Builder| builder.name(NAMES[it]).host(host.clone()).balanced();
+        let _leader = cluster.start(0, on(0, Catga::builder())).await;
+        let _older = cluster.start(1, on(1, undeclared::<0>(&keys))).await;
+        let error = cluster.try_start(2, on(2, undeclared::<1>(&keys))).await.expect_err("refused");
+        assert!(error.to_string().contains("renamed_subscriber"), "{error}");
     });
-}
-
-#[test]
-fn only_subscriber_of_a_program_pauses_beside_another_build_of_its_crate() {
-    for is_release in [true, false] {
-        catga_testkit::run(4, async |host| {
-            let (cluster, keys) = (TestCluster::in_memory(&host), Keys::default());
-            let start = |it: usize, builder: Builder| {
-                cluster.start(it, builder.name(NAMES[it]).host(host.clone()).balanced())
-            };
-            host.set_build_id(1);
-            let leader = start(0, Catga::builder()).await;
-            let _older = start(1, charging::<0>(&keys)).await;
-            host.sleep(MOMENT).await;
-            host.set_build_id(1 + u64::from(is_release));
-            let newer = start(2, charging::<1>(&keys)).await;
-            host.sleep(MOMENT).await;
-            order(&leader, HANGS).await;
-            host.sleep(MOMENT).await;
-            assert_eq!(keys.lock().len(), if is_release { 1 } else { 2 });
-            assert_eq!(has_finding(&newer, "subscriber-paused"), is_release);
-        });
-    }
 }

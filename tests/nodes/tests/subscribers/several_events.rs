@@ -209,7 +209,10 @@ fn missing_or_wrong_past_name_delivers_nothing_and_names_the_option() {
     catga_testkit::run(5, async |host| {
         let database = Database::new(&host);
         stop_at(&*host, &database, apart, (2, 2)).await;
-        for release in [swapped, undeclared, undeclared] {
+        let start = undeclared(&database).host(host.clone()).data_dir("/data").start();
+        let error = start.await.expect_err("`update` is behind").to_string();
+        assert!(error.contains(r#"past_name = "update""#), "{error}");
+        for release in [swapped, swapped] {
             let node = database.start(release).await;
             host.sleep(MOMENT).await;
             let status = node.subscribers().remove(0);
@@ -231,21 +234,6 @@ fn missing_or_wrong_past_name_delivers_nothing_and_names_the_option() {
 }
 
 #[test]
-fn missing_past_name_repeats_nothing_after_a_rollback() {
-    catga_testkit::run(7, async |host| {
-        let database = Database::new(&host);
-        database.start(apart).await.shutdown().await;
-        for (order, release) in (0..).zip([undeclared, apart]) {
-            let node = database.start(release).await;
-            publish(&node, [order]).await;
-            host.sleep(MOMENT).await;
-            node.shutdown().await;
-        }
-        assert_each_once_with_one_key(&database, 2);
-    });
-}
-
-#[test]
 fn removed_method_with_a_past_name_loses_no_event() {
     // Only in the second case has the past name taken the event of that method.
     for (former, letters) in [(apart as Release, 1), (undeclared, 0)] {
@@ -259,7 +247,9 @@ fn removed_method_with_a_past_name_loses_no_event() {
             let node = database.start(without_subscribers).await;
             publish(&node, [0]).await;
             node.shutdown().await;
-            let node = database.start(narrowed).await;
+            let retired = narrowed(&database).retired_subscription("mirror", "order.cancelled");
+            let node =
+                retired.host(host.clone()).data_dir("/data").start().await.expect("it starts");
             host.sleep(60 * MOMENT).await;
             let statuses = format!("{:?}", node.subscribers());
             assert_eq!(statuses.contains("past_name"), letters == 0, "{statuses}");

@@ -77,7 +77,7 @@ cases! {
     Downgrade: "downgrades", Some(Releases);
     UpcastEvent: "upcast events", Some(Releases);
     PausedSaga: "paused sagas", Some(Releases);
-    HandOver: "renamed subscribers", Some(Releases);
+    HandOver: "deliveries to a renamed subscriber", Some(Releases);
     Receipt: "events of new subscribers", Some(Releases);
     PagedEvent: "events read in pages", Some(History);
     LiveEvent: "events read live", Some(History);

@@ -36,18 +36,6 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             world.has_retried_rows.store(true, Ordering::Relaxed);
             world.count(Case::TableLetter, retry(node, parameter("table")).await?);
         }
-        "subscriber-without-owner" => {
-            let successor = match parameter("subscriber") {
-                "mail" => "letters",
-                "tally" => "counts",
-                // After a rollback.
-                "letters" => "mail",
-                "counts" => "tally",
-                _ => return Ok(()),
-            };
-            node.hand_over_subscriber(parameter("subscriber"), successor).await?;
-            world.count(Case::HandOver, 1);
-        }
         "sagas-paused" | "sagas-stuck" => {
             let is_stuck = finding.code == "sagas-stuck";
             let state = if is_stuck { SagaState::Stuck } else { SagaState::Paused };

@@ -71,7 +71,10 @@ pub(crate) fn add_to(
         builder = builder.service(|_| cache);
         builder = match release {
             Release::First => builder.service(|_| first::Subscribers(world)),
-            Release::Second => builder.service(|_| second::Subscribers(world)),
+            Release::Second => builder
+                .service(|_| second::Subscribers(world))
+                .renamed_subscriber("mail", "letters")
+                .renamed_subscriber("tally", "counts"),
         };
     }
     if world.has(Feature::Concurrency) {

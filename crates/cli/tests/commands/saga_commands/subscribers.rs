@@ -58,7 +58,8 @@ async fn subscribers_are_resumed_handed_over_and_removed() -> Result<(), Box<dyn
     node.fails("subscribers remove mail/guests", "remove it from the program first");
     node.0.shutdown().await;
 
-    let node = Served::start(Catga::builder().service(|_| Renamed).data_dir(dir.path())).await;
+    let builder = Catga::builder().service(|_| Renamed).retired_subscriber("mail/guests");
+    let node = Served::start(builder.data_dir(dir.path())).await;
     node.lists("subscribers list", 3).await;
     node.prints("subscribers list", "ownerless");
     node.prints("letters list --source mail/guests", "no template");

@@ -137,14 +137,6 @@ impl Directory {
         self.state.lock().peers.values().any(|peer| contains(&peer.subscribers, name))
     }
 
-    /// True if the subscriber `name` belongs to another program. That is, at least one reachable peer has the
-    /// subscriber, and no such peer could be running a release of this node's program.
-    pub(crate) fn is_of_another_program(&self, name: &str) -> bool {
-        let state = self.state.lock();
-        let mut peers = state.peers.values().filter(|peer| contains(&peer.subscribers, name));
-        peers.clone().next().is_some() && !peers.any(|peer| peer.may_be_release_of(&state.own))
-    }
-
     /// True if `command` starts a saga on a reachable peer.
     pub(crate) fn is_saga(&self, command: &str) -> bool {
         self.state.lock().peers.values().any(|peer| contains(&peer.sagas, command))

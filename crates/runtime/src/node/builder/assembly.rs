@@ -71,9 +71,6 @@ pub(crate) struct Assembly {
     pub(super) subscriber_names: HashSet<&'static str>,
     /// The subscribers of recorded events, and the bridges.
     pub(crate) subscriptions: Subscriptions,
-    /// The crates that declare the subscribers with `each = "cluster"`. If a node has nothing but subscribers, its
-    /// peers recognize its program by these crates.
-    subscriber_crates: Vec<&'static str>,
     /// The handler of each message type. Until the journal is open, it has only the plain handlers, that is, those that
     /// take no `Tx` and are not sagas.
     pub(crate) registry: Registry,
@@ -221,12 +218,7 @@ impl Assembly {
                 registry.seed_keys(node.host.random());
                 registry.subscribe(TimeLimited::new(subscriber, node), layers);
             })),
-            (false, each) => {
-                if each == Each::Cluster
-                    && let Some(crate_name) = type_name::<T>().split("::").next()
-                {
-                    self.subscriber_crates.push(crate_name);
-                }
+            (false, _) => {
                 let method = Subscription::new(subscriber, layers, views);
                 self.add_subscriber_method(method, first_of_service);
             }
@@ -285,8 +277,8 @@ impl Assembly {
     }
 
     /// Lists the commands, schedules and subscribers that the node can run. A balanced node announces this list to its
-    /// peers. `build` is the id of the running build, if the host knows it.
-    pub(crate) fn announcement(&self, build: Option<u64>) -> Announcement {
+    /// peers.
+    pub(crate) fn announcement(&self) -> Announcement {
         let mut announcement = Announcement::default();
         for (name, handler) in self.catalog.handlers() {
             let names = match handler {
@@ -303,13 +295,11 @@ impl Assembly {
         let subscribers = self.subscriptions.cluster_wide_names();
         announcement.subscribers.extend(subscribers.map(ToOwned::to_owned));
         announcement.subscribers.sort();
-
-        announcement.set_origin(&self.subscriber_crates, build);
         announcement
     }
 
     /// Describes the release that this node runs: its event types, and its commands whose handlers take a `Tx`.
     pub(crate) fn release(&self) -> Release {
-        self.wiring.schemas.release(self.announcement(None).durable)
+        self.wiring.schemas.release(self.announcement().durable)
     }
 }

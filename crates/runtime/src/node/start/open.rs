@@ -42,8 +42,7 @@ impl Starting {
 
         let context = self.context(supervisor);
         let assembly = &mut self.assembly;
-        let announcement =
-            self.parts.is_balanced.then(|| assembly.announcement(self.host.build_id()));
+        let announcement = self.parts.is_balanced.then(|| assembly.announcement());
         let release = assembly.release();
         let cipher = assembly.person_cipher.take();
         let opening = Commands::open(

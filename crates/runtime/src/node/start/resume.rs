@@ -44,6 +44,12 @@ impl Starting {
         restored: Restored,
     ) -> Result<Resumed, StartError> {
         let Restored { recovery, before_erasures } = restored;
+        let announcement = self.parts.is_balanced.then(|| self.assembly.announcement());
+        let subscriptions = &self.assembly.subscriptions;
+        let check =
+            subscriptions.check_release(&commands, announcement, self.parts.cursors.as_ref());
+        let checked = Box::pin(check).await?;
+
         // Read the last recorded clock times before any handler runs, since each effect that sets a timer overwrites
         // them.
         let last_reading = Box::pin(LastReading::read(&commands.node, &Jobs::queues())).await;
@@ -68,6 +74,10 @@ impl Starting {
             let resumed = subscriptions.resume_cursors(&self.host, &cursors, journal, now).await;
             resumed.map_err(journal_fault)?;
         }
+
+        // This comes after all checks, so that no subscriber waits for a release whose start was refused.
+        let adoption = self.assembly.subscriptions.adopt_release(&commands, checked);
+        self.tasks.extend(Box::pin(adoption).await.map_err(journal_fault)?);
 
         let stored_views = recovery.into_views();
         Ok(Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing })

@@ -13,7 +13,7 @@ use super::progress::SubscriberProgress;
 use super::records::RecordKeys;
 use crate::command::admission::PayloadHashes;
 use crate::subscribers::delivery::owner::Owner;
-use crate::subscribers::renames::handover::was_handed_over;
+use crate::subscribers::renames::handover::has_cursor_to_inherit;
 
 /// Records a cursor at `head_at_start`, the head of the journal when this node started. Does nothing if the subscriber
 /// has a cursor or needs none.
@@ -25,12 +25,12 @@ pub(crate) async fn record(owner: &Owner, head_at_start: Offset) -> Result<(), F
     // Even a `from = "now"` subscriber without a cursor gets none in three cases:
     // - It is an inbox. Its events are its own failed messages, and it has none before it first runs.
     // - This node's release cannot read all events of the journal.
-    // - It was handed over to a new name, and returns in a rollback. It continues at that name's cursor.
+    // - It was renamed, or returns in the rollback of a rename. It continues at the cursor of its other name.
     if subscription.from != StartFrom::Now
         || subscription.target.inbox().is_some()
         || commands.releases.outdated().is_some()
         || journal.record(&keys.cursor).await?.is_some()
-        || was_handed_over(journal, subscription.name).await?
+        || has_cursor_to_inherit(journal, subscription).await?
     {
         return Ok(());
     }

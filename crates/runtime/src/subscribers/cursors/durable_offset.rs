@@ -54,7 +54,8 @@ impl Subscription {
         };
         let earliest = cursors.iter().map(|named| named.stored.cursor.upto).min();
         let stored = earliest.unwrap_or_default();
-        read_upto(journal, stored, needed, &Filter::Names(self.events), &is_processed).await
+        let filter = Filter::Names(self.events_of_all_releases());
+        read_upto(journal, stored, needed, &filter, &is_processed).await
     }
 
     /// The cursor under `name` at which the subscriber would continue; `None` if it is missing or unusable.

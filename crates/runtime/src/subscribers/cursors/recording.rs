@@ -53,9 +53,7 @@ pub(crate) struct Recorder<'o> {
     pub(crate) names: EventNames,
     /// The cursors that are stored under the `past_name`s of the subscriber's methods. Each effect records them too.
     pub(crate) past: PastCursors,
-    /// This owner began to deliver at this offset. Up to it, the subscriber may have run under another name. At first
-    /// it is the head of the journal when the epoch began. A pause for a suspected rename moves it on, since another
-    /// node may still run the old name during the pause.
+    /// This owner began to deliver at this offset. Up to it, the subscriber may have run under another name.
     pub(crate) idle_until: Offset,
     keys: RecordKeys,
     /// The offset at which the record of the cursor was last written; `None` if the record does not exist. Each effect
@@ -70,9 +68,12 @@ pub(crate) struct Recorder<'o> {
 }
 
 impl Recorder<'_> {
-    /// True if the subscriber takes `event`, or took events of its name at the time when `event` was recorded.
+    /// True if the subscriber takes `event` in any release, or took events of its name at the time when `event` was recorded.
     pub(crate) fn takes(&self, event: &RecordedEvent) -> bool {
-        self.owner.subscription.events.contains(&&*event.name) || self.names.includes(event)
+        let subscription = &self.owner.subscription;
+        subscription.events.contains(&&*event.name)
+            || self.names.includes(event)
+            || subscription.events_of_all_releases().contains(&&*event.name)
     }
 
     /// True if `event` is not processed yet, neither under the current name nor under a past name.

@@ -27,8 +27,8 @@ impl OwnershipEpoch<'_> {
         next: &SubscriberProgress,
     ) -> Result<DeliveryOutcome, StopReason> {
         let owner @ Owner { subscription, commands, work, .. } = self.owner;
-        if let Err(why) = subscription.check_taken(event) {
-            return Ok(DeliveryOutcome::Failed(permanent(why)));
+        if let Err(error) = subscription.check_taken(event) {
+            return Ok(DeliveryOutcome::Failed(error));
         }
 
         // A bridge has no subscriber to run: an outbox publishes the event, and an inbox retries the failed message

@@ -46,7 +46,7 @@ use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
 use crate::subscribers::dead_letters::retries::Retries;
 use crate::subscribers::renames::handover::take_over;
-use crate::subscribers::renames::other_names;
+use crate::subscribers::renames::turns;
 
 /// One period in which this node owns a subscriber.
 pub(crate) struct OwnershipEpoch<'o> {
@@ -180,7 +180,7 @@ impl<'o> OwnershipEpoch<'o> {
                 // current name's cursor, so split them before it, and combine them again afterwards.
                 self.recorder.past.unshare(&mut self.recorder.progress);
                 Box::pin(take_over(&mut self.recorder)).await?;
-                Box::pin(other_names::settle(&mut self.recorder)).await?;
+                Box::pin(turns::take(&mut self.recorder)).await?;
                 self.recorder.past.share(&mut self.recorder.progress, subscription.methods());
                 settled.advance(SIGNALLED);
             }

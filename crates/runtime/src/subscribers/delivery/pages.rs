@@ -93,9 +93,9 @@ impl OwnershipEpoch<'_> {
         // that case read all events, and filter them below.
         let current_names = Filter::Names(subscription.events);
         let has_former_names = self.recorder.names.owes_dropped_types_after(after);
-        let filter = if has_former_names { &Filter::All } else { &current_names };
 
-        let mut page = match commands.releases.page(owner.journal(), after, filter, limit).await {
+        let mut page = match subscription.read_page(commands, after, has_former_names, limit).await
+        {
             Ok(page) => page,
             Err(fault) if is_outage_of_reads(&fault) => {
                 owner.sleep(work.failed(&fault)).await?;

@@ -130,7 +130,7 @@ pub(crate) enum DeliveryError {
 }
 
 impl DeliveryError {
-    pub(super) fn error_mut(&mut self) -> &mut WorkError {
+    pub(crate) fn error_mut(&mut self) -> &mut WorkError {
         match self {
             Self::Failed(error) | Self::Permanent(error) | Self::Unreadable(error) => error,
             Self::Postponed { error, .. } => error,

@@ -19,6 +19,7 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga_core::{Offset, RecordedEvent};
 use catga_journal::Journal;
@@ -45,6 +46,8 @@ pub(crate) struct NodeCursor {
     pub(crate) key: CursorKey,
     /// True if the node found no usable cursor in the file when it started.
     is_new: bool,
+    /// True once the loop that delivers events has begun.
+    is_in_use: AtomicBool,
     /// The cursor in memory. This lock is never held during I/O, so a delivery does not wait for the disk.
     current: Mutex<CursorState>,
     /// The cursor on disk. The lock is asynchronous, because it is held during a write and a sync.
@@ -161,7 +164,8 @@ impl NodeCursor {
         };
         let current = Mutex::new(current);
         let file = AsyncMutex::new(file_state);
-        let this = Self { store, journal, key, is_new, current, file, moved };
+        let is_in_use = AtomicBool::new(false);
+        let this = Self { store, journal, key, is_new, is_in_use, current, file, moved };
 
         // The marker is written after the cursor. In the other order, a crash in between would look like a lost cursor.
         // The marker stores where the subscriber began. If the cursor already existed, that offset is unknown, and zero
@@ -223,10 +227,12 @@ impl NodeCursor {
         cursor: Cursor,
     ) -> Result<(), WriteError> {
         let predecessor_ran_until = match self.get() {
-            Ok(_) => self.store.began(self.key)?.unwrap_or_default(),
-            // This subscriber has been paused without a cursor, as after a rollback. So only the predecessor may have
-            // attempted the events up to now.
-            Err(_) => self.journal.applied().get(),
+            Ok(_) if self.is_in_use.load(Ordering::Relaxed) || !self.is_new => {
+                self.store.began(self.key)?.unwrap_or_default()
+            }
+            // This subscriber has not run yet, or has been paused without a cursor, as after a rollback. So only the
+            // predecessor may have attempted the events up to now.
+            _ => self.journal.applied().get(),
         };
 
         // Store the former names before setting the cursor. Otherwise a crash could leave the new cursor without them,
@@ -252,6 +258,7 @@ impl NodeCursor {
 
     /// The cursor that a handover has set since the last call, if any. After this call, the cursor can be moved again.
     pub(super) fn take_inherited(&self) -> Option<Cursor> {
+        self.is_in_use.store(true, Ordering::Relaxed);
         let mut current = self.current.lock();
         let was_inherited = mem::take(&mut current.is_inherited);
         if was_inherited { current.cursor } else { None }

@@ -80,7 +80,7 @@ impl<'a> NodeSubscriber<'a> {
                 None => continue,
             }
 
-            match commands.releases.page(journal, cursor.upto, &filter, PAGE).await {
+            match subscription.read_page(commands, cursor.upto, false, PAGE).await {
                 Ok(page) => {
                     // Raises a finding if retention has forgotten events of this page before they were delivered.
                     let wants = |event: &RecordedEvent| {
@@ -195,6 +195,7 @@ impl<'a> NodeSubscriber<'a> {
                 |wait| unless(interrupted(), unless(subscription.woken(), host.sleep(wait)));
 
             let delivery = async move {
+                subscription.check_taken(event)?;
                 let Some(target) = subscription.target_of(event)? else { return Ok(()) };
                 let event = commands.streams.tenants.with_owner(event).await?;
                 target.deliver(&event, origin, attempt, None).await

@@ -210,13 +210,10 @@ async fn check_events(
         )));
     }
 
-    // A successor that shares an event type with the predecessor normally pauses until the handover. One that shares
-    // none keeps running, so it may be further than its recorded cursor shows. For such a successor, assume that it has
-    // also passed the events after that cursor.
-    let may_be_ahead = !predecessor_events.takes_any(subscription.events);
+    // The successor may be further than its recorded cursor shows. So assume that it has also passed the events after
+    // that cursor.
     let has_passed = |position: EventPosition| {
-        successor_progress.has_processed(position)
-            || (may_be_ahead && successor_progress.is_due(position))
+        successor_progress.has_processed(position) || successor_progress.is_due(position)
     };
     match predecessor.first_passed_over(journal, successor, &has_passed).await? {
         Some(event) => Err(wrong_state(format!(

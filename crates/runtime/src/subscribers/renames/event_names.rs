@@ -3,7 +3,7 @@
 //! The node that delivers a subscriber's events (its owner) writes this record to the journal. Other releases learn
 //! from it what a subscriber did, even if their program lacks that subscriber.
 //!
-//! The record also keeps a release from dropping events unnoticed. Suppose the subscriber `mail` stops taking
+//! The record also keeps a release from dropping events unnoticed. Suppose the subscriber `mail` retires
 //! `order.placed` at offset 100, while its cursor is at 90. The events of that type between 90 and 100 are still *owed*
 //! to `mail`: it should have got them, but no longer can. They become dead letters, so that an operator decides whether
 //! to retry or to discard them.
@@ -126,11 +126,6 @@ impl EventNames {
         !self.current.is_empty() && !self.takes(name)
     }
 
-    /// True if the subscriber once took the type `name`, and has stopped taking it.
-    pub(super) fn has_dropped(&self, name: &str) -> bool {
-        self.former.contains_key(name)
-    }
-
     /// True if the subscriber takes, or once took, one of the types `events`.
     pub(super) fn takes_any(&self, events: &[&str]) -> bool {
         self.current.iter().chain(self.former.keys()).any(|name| events.contains(&name.as_str()))
@@ -141,22 +136,14 @@ impl EventNames {
         other.current.iter().chain(other.former.keys()).all(|name| self.current.contains(name))
     }
 
-    /// True if the subscribers `own` and `other` may be one subscriber under two names: they share a type of event, and
-    /// neither is known to be distinct from the other. `self` is the record of `own`.
-    pub(super) fn may_be_renamed(&self, own: &str, other: &str, other_events: &Self) -> bool {
-        !self.is_distinct_from(other)
-            && !other_events.is_distinct_from(own)
-            && self.current().any(|name| other_events.takes_any(&[name]))
-    }
-
     /// Notes that `subscriber` is not this subscriber under another name.
-    pub(super) fn add_distinct(&mut self, subscriber: &str) {
+    fn add_distinct(&mut self, subscriber: &str) {
         if let Err(index) = self.distinct_from.binary_search_by_key(&subscriber, String::as_str) {
             self.distinct_from.insert(index, subscriber.to_owned());
         }
     }
 
-    /// True if one program has had both this subscriber and `subscriber`, or if an operator has said that they differ.
+    /// True if one program has had both this subscriber and `subscriber`.
     pub(super) fn is_distinct_from(&self, subscriber: &str) -> bool {
         self.distinct_from.binary_search_by_key(&subscriber, String::as_str).is_ok()
     }
@@ -164,21 +151,5 @@ impl EventNames {
     /// True if events of a dropped type may still be owed to the subscriber after `offset`.
     pub(crate) fn owes_dropped_types_after(&self, offset: Offset) -> bool {
         self.former.values().any(|upto| offset.0 < *upto)
-    }
-}
-
-impl Subscription {
-    /// Checks that the subscriber takes `event` in this release.
-    ///
-    /// # Errors
-    /// When the subscriber has dropped the type of `event`. The text tells an operator what to do.
-    pub(crate) fn check_taken(&self, event: &RecordedEvent) -> Result<(), String> {
-        if self.events.contains(&&*event.name) {
-            return Ok(());
-        }
-        Err(format!(
-            "`{}` no longer takes `{}`; retry the event in a release that does, or discard it",
-            self.name, event.name
-        ))
     }
 }

@@ -92,7 +92,7 @@ impl NamedRange {
 
 /// Returns `name` as a `&'static str`, which a delivery needs. Each distinct name is leaked once. That costs little,
 /// since all these names were once declared in a program.
-fn interned(name: &str) -> &'static str {
+pub(super) fn interned(name: &str) -> &'static str {
     static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock();
     let known = names.iter().copied().find(|known| *known == name);

@@ -3,13 +3,14 @@
 //! An operator [requests](super::admin) that `mail` be handed over to `confirmations`. The request writes two *links*,
 //! which are records that contain the name of a subscriber: `confirmations` gets the predecessor `mail`, and `mail`
 //! gets the successor `confirmations`. The code here runs in the owner of a subscriber, which is the node that delivers
-//! its events, and acts on these links.
+//! its events, and acts on these links. If the program declares the rename, `confirmations` needs no request.
 //!
 //! | state of `mail` | its records            | what happens                                 | next state  |
 //! |-----------------|------------------------|----------------------------------------------|-------------|
 //! | running         | cursor                 | a release drops the name                     | ownerless   |
 //! | ownerless       | cursor                 | a release has the name again                 | running     |
 //! | ownerless       | cursor                 | `subscribers hand-over`                      | requested   |
+//! | ownerless       | cursor                 | the declared successor takes over            | handed over |
 //! | ownerless       | cursor                 | `subscribers remove`                         | removed     |
 //! | requested       | cursor, successor link | `confirmations` takes over                   | handed over |
 //! | requested       | cursor, successor link | the handover would lose an event             | ownerless   |
@@ -29,7 +30,10 @@ use catga_journal::Journal;
 use super::former_names::FormerNames;
 use super::inheritance::Inheritance;
 use super::ownerless::runs_on_balanced_node;
+use crate::Pausable;
 use crate::command::commit::Writes;
+use crate::command::forward::{ReleaseAnswer, release_of};
+use crate::subscribers::Subscription;
 use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
@@ -56,7 +60,7 @@ enum Follow {
     AllLinks,
 }
 
-/// Applies the operators' handovers and removals to the subscriber of `recorder`.
+/// Applies the operators' handovers and removals, and the declared renames, to the subscriber of `recorder`.
 ///
 /// After `hand-over mail confirmations`, `confirmations` continues at the cursor of `mail`. If a rollback then runs
 /// `mail` again, `mail` continues at the cursor of `confirmations`.
@@ -72,6 +76,9 @@ pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     let links = [(keys.successor, follow_successor), (keys.predecessor, Follow::OneLink)];
     for (link_key, follow) in links {
         apply_link(recorder, link_key, follow).await?;
+    }
+    for former in subscription.renamed_from() {
+        Box::pin(continue_renamed(recorder, former)).await?;
     }
 
     // Reload the former names, which a handover changes. An event that a predecessor may have attempted keeps the
@@ -98,11 +105,18 @@ pub(crate) async fn take_over(recorder: &mut Recorder<'_>) -> Result<(), StopRea
     Ok(())
 }
 
-/// True if `subscriber` was handed over earlier. When it runs again, it continues at the cursor of its successor.
-pub(crate) async fn was_handed_over(
+/// True if `subscription` is going to continue at the cursor of another name: of its former name, or of the successor
+/// to which it was handed over.
+pub(crate) async fn has_cursor_to_inherit(
     journal: &dyn Journal,
-    subscriber: &str,
+    subscription: &Subscription,
 ) -> Result<bool, Fault> {
+    for former in subscription.renamed_from() {
+        if journal.record(&RecordKeys::of(former).cursor).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    let subscriber = subscription.name;
     let link_key = RecordKeys::of(subscriber).successor;
     let target = resolve_link(journal, subscriber, &link_key, Follow::AllLinks).await?;
     Ok(matches!(target, Some(LinkTarget::Subscriber(_))))
@@ -140,32 +154,7 @@ async fn apply_link(
         }
         // A handover. After a rollback the roles are swapped: `confirmations` is then the predecessor of `mail`.
         Ok(Some(LinkTarget::Subscriber(predecessor))) => {
-            let name = predecessor.name.as_str();
-            if runs_on_balanced_node(commands, name) {
-                let message = format!(
-                    "`{subscriber}` continues the work of `{name}`, which another node still runs; start the same \
-                     release there"
-                );
-                return Err(wrong_state(message).into());
-            }
-            let has_passed = |position| next.has_processed(position);
-            if predecessor.first_passed_over(journal, subscriber, &has_passed).await?.is_some() {
-                // The handover is cancelled, so the health keeps reporting the predecessor as ownerless. If the
-                // operator repeats the request, the rejection names the event.
-                tracing::error!(subscriber, predecessor = name, "the handover would drop an event");
-                writes.delete(RecordKeys::of(name).successor);
-            } else {
-                tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
-                // `requests_upto` says how far operators' retry and discard requests have been read, and is stale while
-                // the queue is empty. Set it so that all requests since the handover apply to the inherited dead
-                // letters.
-                if next.queue().is_empty() {
-                    next.requests_upto = link.offset;
-                }
-                writes = removal_writes(journal, name, predecessor.cursor_at).await?;
-                writes.put(RecordKeys::of(name).successor, subscriber.into());
-                writes.append(predecessor.merge(recorder, &mut next).await?);
-            }
+            writes = inherit(recorder, &predecessor, link.offset, &mut next).await?;
         }
         // The linked subscriber has no cursor any more, so there is nothing to continue.
         Ok(None) => {}
@@ -183,6 +172,84 @@ async fn apply_link(
     recorder.record_with(writes, next).await
 }
 
+/// Takes over from `former`, which the program has renamed to the subscriber of `recorder`, if it still has a cursor.
+async fn continue_renamed(recorder: &mut Recorder<'_>, former: &str) -> Result<(), StopReason> {
+    let Owner { subscription, commands, .. } = recorder.owner;
+    let node = &commands.node;
+    let Some(RecordedProgress { cursor_at, progress }) =
+        read_progress(&*node.journal, former).await?
+    else {
+        return Ok(());
+    };
+    // The new name must not deliver the events that an operator's pause holds back.
+    commands.pauses.check_unpaused(Pausable::Subscriber, former)?;
+
+    // A balanced node that has just started may not have the announcements of all its peers yet, so it asks them.
+    if let Some(peers) = &node.peers
+        && commands.balancer.balance.is_some()
+    {
+        for member in peers.members().into_iter().filter(|member| member.name != node.name) {
+            if let ReleaseAnswer::Announced { subscribers, .. } =
+                release_of(&**peers, &member.name).await
+                && subscribers.iter().any(|subscriber| subscriber == former)
+            {
+                return Err(still_running(subscription.name, former).into());
+            }
+        }
+    }
+
+    let predecessor = Inheritance { name: former.to_owned(), cursor_at, progress };
+    let mut next = recorder.progress.clone();
+    let requested_at = recorder.idle_until;
+    let writes = inherit(recorder, &predecessor, requested_at, &mut next).await?;
+    recorder.record_with(writes, next).await
+}
+
+/// Merges `predecessor` into `next`, the new progress of `recorder`'s subscriber, for a handover that was requested at
+/// the offset `requested_at`. Returns the writes that must be committed together with `next`.
+async fn inherit(
+    recorder: &mut Recorder<'_>,
+    predecessor: &Inheritance,
+    requested_at: Offset,
+    next: &mut SubscriberProgress,
+) -> Result<Writes, StopReason> {
+    let Owner { subscription, commands, .. } = recorder.owner;
+    let journal = &*commands.node.journal;
+    let subscriber = subscription.name;
+    let name = predecessor.name.as_str();
+    if runs_on_balanced_node(commands, name) {
+        return Err(still_running(subscriber, name).into());
+    }
+
+    let has_passed = |position| next.has_processed(position);
+    if predecessor.first_passed_over(journal, subscriber, &has_passed).await?.is_some() {
+        // The handover is cancelled, so the health keeps reporting the predecessor as ownerless. If an operator
+        // requests it, the rejection names the event.
+        tracing::error!(subscriber, predecessor = name, "the handover would drop an event");
+        let mut writes = Writes::default();
+        writes.delete(RecordKeys::of(name).successor);
+        return Ok(writes);
+    }
+
+    tracing::info!(subscriber, predecessor = name, "taking over a subscriber");
+    // `requests_upto` says how far operators' retry and discard requests have been read, and is stale while the queue
+    // is empty. Set it so that all requests since the handover apply to the inherited dead letters.
+    if next.queue().is_empty() {
+        next.requests_upto = requested_at;
+    }
+    let mut writes = removal_writes(journal, name, predecessor.cursor_at).await?;
+    writes.put(RecordKeys::of(name).successor, subscriber.into());
+    writes.append(predecessor.merge(recorder, next).await?);
+    Ok(writes)
+}
+
+fn still_running(subscriber: &str, predecessor: &str) -> Fault {
+    wrong_state(format!(
+        "`{subscriber}` continues the work of `{predecessor}`, which another node still runs; start the same release \
+         there"
+    ))
+}
+
 /// Moves the `progress` of a returning `subscriber` past its removal, which was recorded at `removed_at`.
 fn continue_after_removal(subscriber: &str, progress: &mut SubscriberProgress, removed_at: Offset) {
     if progress.cursor.upto >= removed_at {
@@ -193,8 +260,7 @@ fn continue_after_removal(subscriber: &str, progress: &mut SubscriberProgress, r
     progress.reach(removed_at);
     if is_new {
         // Move the beginning too, so that the subscriber still counts as new: it has processed none of the skipped
-        // events. A subscriber pauses if it might repeat the work of another name, but on a balanced node it does so
-        // only while it is new.
+        // events.
         progress.coverage.began = Some(removed_at);
     }
 }

@@ -94,7 +94,7 @@ impl Inheritance {
         };
         let journal = owner.journal();
         let topic = EventNames::read(journal, &self.name).await?.topic;
-        Ok(inbox.offsets_ahead(journal, &self.name, topic.as_ref()).await?.writes)
+        inbox.offsets_ahead(journal, &self.name, topic.as_ref()).await
     }
 
     /// Merges the predecessor into the subscriber of `recorder`, whose new progress is `next`. Returns the writes that

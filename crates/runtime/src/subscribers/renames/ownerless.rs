@@ -6,8 +6,6 @@
 //!
 //! The finding is built without reading the journal. For that, a background task keeps a list of the cursors whose
 //! subscribers are missing from this node's program, in [`ForeignCursors`].
-//!
-//! This file also reports *overlaps*: a subscriber of this node may be repeating the work of an ownerless one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +14,8 @@ use catga_core::{Each, Fault, StreamName};
 use catga_journal::Journal;
 use parking_lot::Mutex;
 
-use super::overlap::Overlap;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
-use crate::command::balance::Workload;
 use crate::subscribers::cursors::progress::read_queue;
 use crate::subscribers::cursors::records::{PREFIX, RecordKeys};
 use crate::subscribers::delivery::target::SubscriptionTarget;
@@ -49,8 +45,6 @@ pub(crate) struct ForeignCursors {
     /// Not all of these are ownerless: under balanced execution, subscribers run on any node, so a peer may run some of
     /// them.
     subscribers: Mutex<Vec<OwnerlessSubscriber>>,
-    /// The overlaps between this node's own subscribers and those in `subscribers`. Empty unless the node is balanced.
-    overlaps: Mutex<Vec<Overlap>>,
 }
 
 impl SubscriberAdmin<'_> {
@@ -71,7 +65,7 @@ impl SubscriberAdmin<'_> {
 }
 
 impl ForeignCursors {
-    /// Updates the lists whenever a record of any subscriber has changed, and never returns. `own` are this node's
+    /// Updates the list whenever a record of any subscriber has changed, and never returns. `own` are this node's
     /// subscribers with `each = "cluster"`.
     pub(crate) async fn follow(
         self: Arc<Self>,
@@ -84,8 +78,6 @@ impl ForeignCursors {
         loop {
             match read_subscribers_except(&*commands.node.journal, &is_own).await {
                 Ok(foreign) => {
-                    let overlaps = Box::pin(find_overlaps(&commands, &own, &foreign)).await;
-                    *self.overlaps.lock() = overlaps;
                     *self.subscribers.lock() = foreign;
                     watch.changed().await;
                 }
@@ -117,7 +109,7 @@ impl Subscriptions {
         })
     }
 
-    /// The findings about ownerless subscribers, and about their [overlaps](Overlap) with subscribers that run here.
+    /// The findings about ownerless subscribers.
     pub(crate) fn ownerless_findings(&self, commands: &Commands) -> Vec<Finding> {
         // Only the leader reports ownerless cursors in the journal. Without balanced execution it runs all cluster-wide
         // subscribers, so a subscriber that is missing only on a follower is not ownerless.
@@ -126,15 +118,7 @@ impl Subscriptions {
             commands.node.leads() && !self.runs_on_any_node(&foreign.name, commands)
         });
         self.add_ownerless_on_disk(&mut ownerless);
-        let mut findings: Vec<_> = ownerless.iter().map(OwnerlessSubscriber::finding).collect();
-
-        for overlap in &*self.foreign.overlaps.lock() {
-            let delivers_here = commands.balancer.owns(Workload::Subscriber(&overlap.own));
-            if delivers_here && !self.runs_on_any_node(&overlap.other, commands) {
-                findings.push(overlap.finding());
-            }
-        }
-        findings
+        ownerless.iter().map(OwnerlessSubscriber::finding).collect()
     }
 
     /// Adds the ownerless subscribers with `each = "node"`. Such subscribers never have dead letters.
@@ -167,30 +151,6 @@ impl OwnerlessSubscriber {
         let finding = FindingCode::SubscriberWithoutOwner.finding(message);
         finding.with("subscriber", name).with("each", each)
     }
-}
-
-/// Finds the overlaps between this node's `own` subscribers and the `foreign` ones, which this node lacks.
-async fn find_overlaps(
-    commands: &Commands,
-    own: &[Arc<Subscription>],
-    foreign: &[OwnerlessSubscriber],
-) -> Vec<Overlap> {
-    let mut overlaps = Vec::new();
-    for subscription in own {
-        // Skip an inbox, and every subscriber if the node is not balanced. These pause before they would repeat
-        // another's work, so there is no overlap to report.
-        if commands.balancer.balance.is_none() || subscription.target.inbox().is_some() {
-            continue;
-        }
-        for other in foreign {
-            let found = Overlap::find(&*commands.node.journal, subscription.name, &other.name);
-            // An error is ignored, because one unreadable record must not hide the other findings.
-            if let Ok(Some(overlap)) = found.await {
-                overlaps.push(overlap);
-            }
-        }
-    }
-    overlaps
 }
 
 /// The names of all subscribers that have a cursor in the journal.

@@ -1,8 +1,8 @@
 //! Lists, hands over and removes the cursor files of subscribers with `each = "node"` that the program no longer has.
 //!
 //! When a release renames the subscriber `mail` to `confirmations`, the file `mail.cursor` stays on the disk of each
-//! node. `subscribers hand-over mail confirmations` copies its cursor to `confirmations` and deletes the file, and
-//! `subscribers remove mail` only deletes the file. Both affect only the node that gets the request.
+//! node. A handover copies its cursor to `confirmations` and deletes the file, and `subscribers remove mail` only
+//! deletes the file. Both affect only one node.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,6 +13,7 @@ use catga_journal::segment::SegmentError;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::base::named_files::ReadError;
 use crate::command::Commands;
 use crate::subscribers::each_node::node_cursor::SaveMode;
 use crate::subscribers::{CursorStore, Subscription};
@@ -39,6 +40,13 @@ impl OwnerlessFiles {
     /// True if one of the files belongs to the subscriber `name`.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.paths.lock().contains_key(name)
+    }
+
+    /// True if the subscriber `name` has a file, and no restore has replaced the journal for which it was written.
+    /// Blocks the thread.
+    pub(super) fn is_of(&self, name: &str, incarnation: u64) -> bool {
+        let Some(path) = self.paths.lock().get(name).cloned() else { return false };
+        !matches!(self.store.read(&path, name, incarnation), Err(ReadError::OtherIncarnation(_)))
     }
 
     /// Deletes the cursor file of the subscriber `name`. With a `successor`, this is a handover: the successor first

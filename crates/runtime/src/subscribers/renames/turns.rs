@@ -2,9 +2,7 @@
 //!
 //! A cursor shows only finished deliveries. Suppose that `mail` is stopped in the middle of a delivery, and renamed to
 //! `confirmations`. That event is delivered again, and must keep the idempotency key that it had under `mail`. A
-//! rollback has the same problem in reverse. So a handover must know which name has delivered last. The same fact helps
-//! to decide whether a renamed subscriber pauses until the handover: it pauses if it would otherwise repeat an event
-//! that its old name may have attempted.
+//! rollback has the same problem in reverse. So a handover must know which name has delivered last.
 //!
 //! It is not enough to know which name was started last, since that one may have paused before its first event.
 //! Instead, a subscriber *takes the turn* just before it delivers events that another name takes too: it writes its
@@ -14,6 +12,7 @@ use catga_core::{Fault, Offset};
 use catga_journal::Journal;
 
 use super::event_names::EventNames;
+use super::ownerless::recorded_subscribers;
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
 use crate::subscribers::cursors::records::RecordKeys;
@@ -21,18 +20,15 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::delivery::target::SubscriptionTarget;
 
-/// Takes the turn for the subscriber of `recorder`. `recorded` are all subscribers with a cursor in the journal.
+/// Takes the turn for the subscriber of `recorder`.
 ///
-/// Nothing is written if none of them is a [rival](is_rival) (a subscriber that has taken the same events), or if this
-/// subscriber has the turn already.
-pub(crate) async fn take(
-    recorder: &mut Recorder<'_>,
-    recorded: &[String],
-) -> Result<(), StopReason> {
+/// Nothing is written if it has no [rival](is_rival) (a subscriber that has taken the same events), or if it has the
+/// turn already.
+pub(crate) async fn take(recorder: &mut Recorder<'_>) -> Result<(), StopReason> {
     let Owner { subscription, commands, former_names, .. } = recorder.owner;
     let journal = &*commands.node.journal;
     let name = subscription.name;
-    for other in recorded {
+    for other in &recorded_subscribers(journal).await? {
         // Skip this subscriber and the program's other subscribers. Those are separate ones, not this one renamed.
         if other == name || subscription.siblings().contains(other) {
             continue;

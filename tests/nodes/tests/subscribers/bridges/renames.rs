@@ -39,6 +39,10 @@ pub(super) fn booking(name: &'static str, numbers: &[u64]) -> Builder {
     ledger().take(Inbox::new(name, topic_of("commands", numbers)).command::<Book>().ignore_ids())
 }
 
+fn renamed(builder: Builder) -> Builder {
+    builder.renamed_subscriber(IN, "new")
+}
+
 fn drawing(name: &'static str, numbers: &[u64], fails: bool) -> Builder {
     let inbox = Inbox::new(name, topic_of("commands", numbers));
     let inbox = inbox.map(move |_| if fails { Err("a bug".into()) } else { Ok(Some(Draw {})) });
@@ -59,15 +63,31 @@ async fn retry_letter(node: &Node, inbox: &str) {
 fn either_name_continues_at_the_offsets_of_the_other() {
     catga_testkit::run(1, async |host| {
         run(&host, booking(IN, &[1])).await.shutdown().await;
-        let node = run(&host, booking("new", &[1, 2])).await;
-        assert_eq!(numbers(&node).await, [1]);
-        assert!(is_degraded_by(&node, "hand-over in new"));
-        node.hand_over_subscriber(IN, "new").await.expect("recorded");
+        let start = booking("new", &[1, 2]).host(host.clone()).data_dir("/data").start();
+        let error = start.await.expect_err("it may be a rename").to_string();
+        assert!(error.contains(r#".renamed_subscriber("in", "new")"#), "{error}");
+        let node = run(&host, renamed(booking("new", &[1, 2]))).await;
         wait_until_counted(&node, 2).await;
         node.shutdown().await;
         run(&host, booking(IN, &[1, 2, 3])).await.shutdown().await;
         let other = Inbox::new("other", topic_of("others", &[4])).command::<Book>();
         assert_eq!(numbers(&run(&host, ledger().take(other)).await).await, [1, 2, 3, 4]);
+    });
+}
+
+#[test]
+fn either_name_skips_a_message_of_a_queue_that_the_other_has_run() {
+    catga_testkit::run(6, async |host| {
+        let queue = MemoryBroker::new().queue("in");
+        let taking = |name| ledger().take(Inbox::new(name, queue.clone()).command::<Book>());
+        for (count, builder) in (1..).zip([taking(IN), renamed(taking("new")), taking(IN)]) {
+            for number in 1..=count {
+                queue.push(message(&number.to_string(), &book("a", number)));
+            }
+            let node = run(&host, builder).await;
+            assert_eq!(numbers(&node).await, Vec::from_iter(1..=count));
+            node.shutdown().await;
+        }
     });
 }
 
@@ -83,9 +103,8 @@ fn new_name_waits_while_a_balanced_node_runs_the_former() {
         for it in [2, 1] {
             host.sleep(MOMENT).await;
             nodes[it].shutdown().await;
-            nodes[it] = cluster.start(it, on(it, booking("new", &[1, 2]))).await;
+            nodes[it] = cluster.start(it, on(it, renamed(booking("new", &[1, 2])))).await;
         }
-        nodes[1].hand_over_subscriber(IN, "new").await.expect("recorded");
         assert_eq!(wait_until_counted(&nodes[0], 2).await, [1, 2]);
     });
 }
@@ -99,13 +118,13 @@ fn two_names_that_begin_at_an_empty_topic_run_a_message_once() {
         for (it, name) in [(1, IN), (2, "new"), (1, IN)] {
             nodes[it].shutdown().await;
             let inbox = Inbox::new(name, topic.clone()).command::<Book>();
-            nodes[it] = cluster.start(it, on(it).take(inbox)).await;
+            let builder = if name == IN { on(it) } else { renamed(on(it)) };
+            nodes[it] = cluster.start(it, builder.take(inbox)).await;
             host.sleep(MOMENT).await;
         }
         topic.push(message("1", &book("a", 1)));
         host.sleep(MOMENT).await;
         assert_eq!(numbers(&nodes[0]).await, [1]);
-        assert!(is_degraded_by(&nodes[2], "hand-over in new"));
     });
 }
 
@@ -114,9 +133,7 @@ fn halted_partition_stays_halted_until_the_successor_retries() {
     catga_testkit::run(3, async |host| {
         run(&host, booking(IN, &[1, 2])).await.shutdown().await;
         run(&host, booking(IN, &[3])).await.shutdown().await;
-        let node = run(&host, booking("new", &[3, 4])).await;
-        node.hand_over_subscriber(IN, "new").await.expect("recorded");
-        host.sleep(MOMENT).await;
+        let node = run(&host, renamed(booking("new", &[3, 4]))).await;
         assert_eq!(numbers(&node).await, [1, 2]);
         retry_letter(&node, "new").await;
         assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 3, 4]);
@@ -167,10 +184,8 @@ async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
     let at_once = builder(IN).start().await.expect("it starts");
     for name in [IN, "new"] {
         let dir = copy_of("bridges/data");
-        let node = start_in(dir.path(), builder(name)).await;
-        if name != IN {
-            node.hand_over_subscriber(IN, name).await.expect("recorded");
-        }
+        let builder = if name == IN { builder(name) } else { renamed(builder(name)) };
+        let node = start_in(dir.path(), builder).await;
         retry_letter(&node, name).await;
         assert_eq!(wait_until_counted(&node, 3).await[2..], wait_until_counted(&at_once, 1).await);
         node.shutdown().await;
@@ -201,8 +216,7 @@ async fn stored_partition_of_a_successor_knows_the_dead_letter_that_halts_it() {
         let node = start_in(dir.as_ref(), booking(IN, &[3])).await;
         wait_until_letters(&node, IN, 1).await;
         node.shutdown().await;
-        let node = start_in(dir.as_ref(), booking("new", &[3])).await;
-        node.hand_over_subscriber(IN, "new").await.expect("recorded");
+        let node = start_in(dir.as_ref(), renamed(booking("new", &[3]))).await;
         wait_until_letters(&node, "new", 1).await;
         node.shutdown().await;
     }
@@ -229,11 +243,10 @@ async fn stored_inbox_keeps_its_topic_its_origins_and_its_erasures() {
     }
     let [dir, backups] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/bridges-origins"), dir.path());
-    let node = start(dir.path(), drawing("new", &[1, 2], false).saga_id_salt(0)).await;
+    let node = start(dir.path(), renamed(drawing("new", &[1, 2], false)).saga_id_salt(0)).await;
     node.backup(backups.path()).await.expect("a backup");
     let erased = std::fs::read(backups.path().join("erased-people")).expect("the list");
     assert_eq!(String::from_utf8_lossy(&erased).matches("catga.inbox.").count(), 1);
-    node.hand_over_subscriber(IN, "new").await.expect("recorded");
     retry_letter(&node, "new").await;
     let at_once = drawing(IN, &[1], false).saga_id_salt(0).start().await.expect("it starts");
     assert_eq!(wait_until_counted(&node, 1).await, wait_until_counted(&at_once, 1).await);

@@ -26,7 +26,7 @@ fn ownerless(node: &Node) -> Vec<String> {
     findings.map(|finding| finding.parameters["subscriber"].clone()).collect()
 }
 
-/// Renames `ship`, which has the dead letter 1 and 2 behind it, to `late`. Neither gets 4, and `late` gets 5.
+/// Replaces `ship`, which has the dead letter 1 and 2 behind it, by `late`. Neither gets 4, and `late` gets 5.
 async fn rename(host: &Arc<VirtualHost>) -> (Node, Arc<DeliveryProbe>) {
     let probe = DeliveryProbe::new(host);
     let node = start(parcels(&probe, "node1", &["ship"])).await;
@@ -40,7 +40,7 @@ async fn rename(host: &Arc<VirtualHost>) -> (Node, Arc<DeliveryProbe>) {
     let node = start(parcels(&probe, "node1", &[])).await;
     order(&node, "c", 4).await;
     node.shutdown().await;
-    let node = start(parcels(&probe, "node1", &["late"])).await;
+    let node = start(parcels(&probe, "node1", &["late"]).retired_subscriber("ship")).await;
     order(&node, "d", 5).await;
     let is_seen = || ownerless(&node) == ["ship"] && probe.numbers("late") == [5];
     Wait::secs(60).until("it is reported", is_seen).await;
@@ -154,7 +154,7 @@ fn cursor_of_a_renamed_node_subscriber_is_reported_and_handed_over() {
         node.shutdown().await;
         let renamed = || {
             let index = Index(seen.clone());
-            parcels(&probe, "node1", &[]).service(|_| index)
+            parcels(&probe, "node1", &[]).service(|_| index).retired_subscriber("Search.index")
         };
         let node = start(renamed()).await;
         assert_eq!(ownerless(&node), ["Search.index"]);

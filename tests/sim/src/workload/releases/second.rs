@@ -115,6 +115,7 @@ pub(crate) struct Subscribers(pub(crate) Arc<World>);
 impl Subscribers {
     #[subscriber(name = "letters", each = "cluster", from = "now")]
     async fn mail(&self, event: &Changed) -> Result<(), String> {
+        self.0.count(Case::HandOver, 1);
         self.0.mail(event.token).await
     }
 

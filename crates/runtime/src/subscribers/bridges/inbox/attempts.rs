@@ -160,8 +160,7 @@ impl Intake<'_> {
 
             // The key is looked up before each attempt, since an attempt with an unknown outcome may have counted.
             if let Some(key) = &mut pending.key {
-                let scope = self.target.inbox.key_scope();
-                if MessageKey::is_recorded_by_earlier_release(journal, scope, &unpacked).await? {
+                if self.is_known_otherwise(key, &unpacked).await? {
                     return Ok(MessageOutcome::Duplicate);
                 }
                 match key.look_up(journal).await? {
@@ -214,6 +213,23 @@ impl Intake<'_> {
             }
             self.check_fence(&arrival).await?;
         }
+    }
+
+    /// True if the journal has recorded `message` in a former form of `key`, or under another name of the inbox.
+    async fn is_known_otherwise(
+        &self,
+        key: &MessageKey,
+        message: &BrokerMessage,
+    ) -> Result<bool, Fault> {
+        let journal = &*self.handlers.commands.node.journal;
+        let other_names = self.target.other_names.lock().clone();
+        for name in &other_names {
+            if key.is_recorded_under(journal, name).await? {
+                return Ok(true);
+            }
+        }
+        let scope = self.target.inbox.key_scope();
+        MessageKey::is_recorded_by_earlier_release(journal, scope, message).await
     }
 
     /// Waits until the next attempt may begin. An operator's skip ends the second part of `wait`.

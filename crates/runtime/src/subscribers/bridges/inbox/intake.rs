@@ -13,6 +13,7 @@ use catga_broker::{Source, Unavailable};
 use catga_core::Fault;
 use catga_host::{BoxFuture, Host};
 use catga_journal::Watermark;
+use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 
 use super::Inbox;
@@ -35,6 +36,8 @@ pub(crate) struct InboxTarget {
     pub(crate) handlers: SetOnce<Arc<Handlers>>,
     pub(crate) monitor: BridgeMonitor,
     pub(super) report_backlog: ReportBacklog,
+    /// The names that the inbox has had before or after a rename. The ids that they have remembered still count.
+    pub(crate) other_names: Mutex<Vec<String>>,
 }
 
 /// Takes the messages of an inbox while this node owns it.
@@ -57,7 +60,13 @@ pub(super) enum Interruption {
 
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
-        Self { inbox, handlers: SetOnce::new(), monitor: BridgeMonitor::default(), report_backlog }
+        Self {
+            inbox,
+            handlers: SetOnce::new(),
+            monitor: BridgeMonitor::default(),
+            report_backlog,
+            other_names: Mutex::default(),
+        }
     }
 }
 

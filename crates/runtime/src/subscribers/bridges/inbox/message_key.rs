@@ -50,6 +50,7 @@ const STANDARD_HEADERS: &[&str] = &["id", "message-id", "source", "specversion",
 const LOW_HALF: u64 = u32::MAX as u64;
 
 /// The idempotency key of a message, and the hashes of the message.
+#[derive(Clone)]
 pub(super) struct MessageKey {
     key: IdempotencyKey,
     /// The hash of the body, which ignores the order of JSON fields and list elements.
@@ -166,13 +167,27 @@ impl MessageKey {
         let lossy = |text: &str| String::from_utf8_lossy(&bytes_of(text)).into_owned();
         let key = idempotency_key(scope, &lossy(source), &lossy(id));
         let hash = body_hash(&message.body, ListOrder::Ignored);
-        let mut earlier =
+        let earlier =
             Self { key, payload_hash: hash, content_hash: hash, split_digest: hash, digest: hash };
+        earlier.is_recorded(journal).await
+    }
 
-        let mut seen = earlier.look_up(journal).await?;
+    /// True if the inbox has recorded this message, as a command or as a dead letter, while it was called `name`.
+    pub(super) async fn is_recorded_under(
+        &self,
+        journal: &dyn Journal,
+        name: &str,
+    ) -> Result<bool, Fault> {
+        let mut other = self.clone();
+        other.key.scope = Inbox::stream_of(name).to_string();
+        other.is_recorded(journal).await
+    }
+
+    async fn is_recorded(mut self, journal: &dyn Journal) -> Result<bool, Fault> {
+        let mut seen = self.look_up(journal).await?;
         if matches!(seen, Seen::WithOtherContent) {
-            // The first lookup has changed `earlier` to the key for the message's dead letter. Look that up too.
-            seen = earlier.look_up(journal).await?;
+            // The first lookup has changed the key to that of the message's dead letter. Look that up too.
+            seen = self.look_up(journal).await?;
         }
         Ok(matches!(seen, Seen::Before))
     }

@@ -2,8 +2,7 @@
 //! same messages again.
 //!
 //! Offsets are stored under the name of the inbox. If `orders` is renamed to `orders-in`, the new name has no offsets,
-//! and would read the topic again. The node notices that `orders` is ahead, and pauses `orders-in`. An operator's
-//! `subscribers hand-over` then copies the offsets.
+//! and would read the topic again. So the handover to the new name copies the offsets.
 
 use std::collections::BTreeMap;
 
@@ -20,26 +19,13 @@ use crate::subscribers::is_settled;
 /// The maximum number of records in one read.
 const PAGE: usize = 128;
 
-/// The topic that an inbox reads, and the commands that it runs. The journal stores this for each inbox, so that a
-/// seemingly new inbox can tell whether it may be a renamed one. Older records of inboxes lack it.
+/// The topic that an inbox reads. The journal stores this for each inbox, since an inbox of another topic cannot be a
+/// renamed one. Older records of inboxes lack it, and some have a field with the tag 2.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct TakenTopic {
     /// The name of the topic, without the addresses of its brokers.
     #[prost(string, tag = "1")]
     name: String,
-    /// The names of the inbox's commands.
-    #[prost(string, repeated, tag = "2")]
-    commands: Vec<String>,
-}
-
-/// The result of [`Inbox::offsets_ahead`].
-#[derive(Default)]
-pub(crate) struct OffsetsAhead {
-    /// The writes that copy the other inbox's positions to this inbox, for each partition in which the other is ahead.
-    /// Empty if there is no such partition.
-    pub(crate) writes: Writes,
-    /// True if this inbox has no offsets yet.
-    pub(crate) is_new: bool,
 }
 
 /// The record of a partition, as read from the journal.
@@ -47,13 +33,6 @@ struct StoredPartition {
     /// The offset in the journal of the record's last write.
     written_at: Offset,
     record: PartitionRecord,
-}
-
-impl TakenTopic {
-    /// True if `inbox` has at least one of these commands.
-    pub(crate) fn shares_command(&self, inbox: &Inbox) -> bool {
-        inbox.command_names().any(|command| self.commands.iter().any(|taken| taken == command))
-    }
 }
 
 impl Inbox {
@@ -65,11 +44,11 @@ impl Inbox {
         if let Some(addresses_begin) = name.find(" at ") {
             name.truncate(addresses_begin);
         }
-        Some(TakenTopic { name, commands: self.command_names().map(str::to_owned).collect() })
+        Some(TakenTopic { name })
     }
 
-    /// Finds the partitions in which the inbox `other` has read further than this one. `other_topic` is what the
-    /// journal has stored about `other`, if anything.
+    /// The writes that copy the offsets of the inbox `other` in each partition in which it has read further than this
+    /// one. `other_topic` is what the journal has stored about `other`, if anything.
     ///
     /// The result is empty if this inbox reads a queue, or if `other` is known to read another topic.
     pub(crate) async fn offsets_ahead(
@@ -77,12 +56,12 @@ impl Inbox {
         journal: &dyn Journal,
         other: &str,
         other_topic: Option<&TakenTopic>,
-    ) -> Result<OffsetsAhead, Fault> {
+    ) -> Result<Writes, Fault> {
         let may_share_topic = self.topic().is_some_and(|own_topic| {
             other_topic.is_none_or(|other_topic| other_topic.name == own_topic.name)
         });
         if !may_share_topic {
-            return Ok(OffsetsAhead::default());
+            return Ok(Writes::default());
         }
 
         let own_partitions = read_partitions(journal, self.name).await?;
@@ -104,7 +83,7 @@ impl Inbox {
             let key = StreamName::from_stored(key_prefix(self.name) + partition.as_str());
             writes.append(record.writes(key, own.map(|own| own.written_at)));
         }
-        Ok(OffsetsAhead { writes, is_new: own_partitions.is_empty() })
+        Ok(writes)
     }
 }
 

@@ -294,8 +294,12 @@ impl<'o> Publishing<'o> {
     ///
     /// After a retryable fault the mapping runs again, while all later events wait.
     async fn map(&mut self, event: &RecordedEvent) -> Result<PublishState, StopReason> {
-        if let Err(why) = self.owner.subscription.check_taken(event) {
-            return Ok(PublishState::Failed(why));
+        match self.owner.subscription.check_taken(event) {
+            Ok(()) => {}
+            Err(DeliveryError::Unreadable(error)) => {
+                return Ok(PublishState::Unreadable(error.text));
+            }
+            Err(mut other) => return Ok(PublishState::Failed(other.error_mut().text.clone())),
         }
 
         let work = self.work();

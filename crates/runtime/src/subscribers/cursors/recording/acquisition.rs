@@ -15,7 +15,6 @@ use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
 use crate::subscribers::renames::event_names::EventNames;
 use crate::subscribers::renames::past_cursors::PastCursors;
-use crate::subscribers::renames::undeclared_join;
 
 impl<'o> Recorder<'o> {
     /// Reads the progress of the subscriber. If it has no cursor yet, records the first one. A subscriber with
@@ -71,14 +70,10 @@ impl<'o> Recorder<'o> {
             record_at: None,
         };
 
-        // Load the cursors of the methods' `past_name`s. Then pause if a method seems to have moved here from another
-        // subscriber without declaring a `past_name`.
+        // Load the cursors of the methods' `past_name`s.
         let stored_names = EventNames::read(journal, subscription.name).await?;
         if let Some(join) = subscription.methods().iter().find_map(|method| method.join) {
             join(&mut recorder, &stored_names).await?;
-        }
-        if subscription.methods().len() > 1 {
-            Box::pin(undeclared_join::check(&mut recorder, &stored_names)).await?;
         }
         // If this release no longer takes some type of event, the events of that type up to `head` are still owed to
         // the subscriber. Keep those types, so that the events are not skipped unnoticed.

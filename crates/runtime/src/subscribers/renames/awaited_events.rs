@@ -1,0 +1,130 @@
+//! Keeps a subscriber from passing an event that only another release can deliver.
+//!
+//! Suppose a release adds `order.shipped` to the subscriber `mails`, while a node with the former release still
+//! delivers. That node learns of the type from the [record](super::releases) of the new release. It then reads those
+//! events too, and pauses at the first of them. A node with the new release continues there. The same protects the
+//! events that are left after a rollback.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use catga_core::{Fault, Offset, RecordedEvent};
+use catga_journal::{Filter, Page, RecordWatch};
+use parking_lot::Mutex;
+
+use super::former_names::interned;
+use super::releases::{Release, Releases};
+use crate::base::work_error::WorkError;
+use crate::command::Commands;
+use crate::subscribers::Subscription;
+use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
+
+/// The types of events that one subscriber takes in any release.
+pub(crate) struct AllEvents {
+    own_release: Arc<Release>,
+    /// Fires when a node records its release.
+    watch: Arc<RecordWatch>,
+    /// True from a change of the records until they were read. The read may fail, or be cancelled.
+    is_stale: AtomicBool,
+    names: Mutex<&'static [&'static str]>,
+}
+
+impl AllEvents {
+    /// `watch` must have been created before `releases` were read.
+    pub(super) fn new(
+        subscription: &Subscription,
+        own_release: Arc<Release>,
+        watch: Arc<RecordWatch>,
+        releases: &Releases<'_>,
+    ) -> Self {
+        let all = Self {
+            own_release,
+            watch,
+            is_stale: AtomicBool::new(false),
+            names: Mutex::new(subscription.events),
+        };
+        all.update(subscription, releases);
+        all
+    }
+
+    /// Returns true if the types have changed. An inbox also learns its other names here.
+    fn update(&self, subscription: &Subscription, releases: &Releases<'_>) -> bool {
+        if let SubscriptionTarget::Inbox(target) = &subscription.target {
+            // The first name is the inbox's own.
+            let others = releases.names_of(subscription).all.into_iter().skip(1);
+            *target.other_names.lock() = others.map(str::to_owned).collect();
+        }
+
+        let mut latest = subscription.events.to_vec();
+        latest.extend(releases.lacking_events(subscription).into_iter().map(interned));
+        let mut names = self.names.lock();
+        let has_changed = **names != *latest;
+        if has_changed {
+            // A `Filter` needs a static list. Only a new release changes it.
+            *names = latest.leak();
+        }
+        has_changed
+    }
+}
+
+impl Subscription {
+    /// The types that the subscriber takes in this release, and those that wait for another release.
+    pub(crate) fn events_of_all_releases(&self) -> &'static [&'static str] {
+        self.all_events.get().map_or(self.events, |all| *all.names.lock())
+    }
+
+    /// Reads a page after the offset `after`. It has the [events of all releases](Self::events_of_all_releases), or
+    /// every event if `is_unfiltered`. Only the task of the subscriber may call this.
+    pub(crate) async fn read_page(
+        &self,
+        commands: &Commands,
+        after: Offset,
+        is_unfiltered: bool,
+        limit: usize,
+    ) -> Result<Page, Fault> {
+        let journal = &*commands.node.journal;
+        loop {
+            let names = self.events_of_all_releases();
+            let filter = if is_unfiltered { Filter::All } else { Filter::Names(names) };
+            let page = commands.releases.page(journal, after, &filter, limit).await?;
+
+            // The watch is asked after the read. The record of a release precedes its events in the log, so the watch
+            // has fired if the page has passed one of them.
+            let Some(all) = self.all_events.get() else { return Ok(page) };
+            if all.watch.take_lowest().is_some() {
+                all.is_stale.store(true, Ordering::Relaxed);
+            }
+            if !all.is_stale.load(Ordering::Relaxed) {
+                return Ok(page);
+            }
+            let releases = Box::pin(Releases::read(journal, &all.own_release)).await?;
+            let has_changed = all.update(self, &releases);
+            all.is_stale.store(false, Ordering::Relaxed);
+            if !has_changed {
+                return Ok(page);
+            }
+        }
+    }
+
+    /// Checks that the subscriber takes `event` in this release.
+    ///
+    /// # Errors
+    /// `Unreadable`, at which the subscriber pauses, if the event waits for another release. `Permanent` if its type is
+    /// retired.
+    pub(crate) fn check_taken(&self, event: &RecordedEvent) -> Result<(), DeliveryError> {
+        let subscriber = self.name;
+        let name = &*event.name;
+        if self.events.contains(&name) {
+            return Ok(());
+        }
+        if self.events_of_all_releases().contains(&name) {
+            return Err(DeliveryError::Unreadable(WorkError::plain(format!(
+                "`{subscriber}` takes `{name}` only in another release, and waits until that runs; if it no longer \
+                 needs these events, add `.retired_subscription(\"{subscriber}\", \"{name}\")` to the builder"
+            ))));
+        }
+        Err(DeliveryError::Permanent(WorkError::plain(format!(
+            "`{subscriber}` no longer takes `{name}`; retry the event in a release that does, or discard it"
+        ))))
+    }
+}
