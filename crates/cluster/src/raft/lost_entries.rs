@@ -1,7 +1,7 @@
 //! Detects members that have lost durable entries: their disk was restored from a copy, or did not sync.
 //!
 //! Raft assumes that this never happens. While the leader has the entries, it replicates them again. If a majority
-//! has lost committed entries, the nodes that applied them must stop.
+//! has lost committed entries, the nodes that know them as committed must stop.
 
 use catga_core::{Fault, FaultCode};
 use openraft::async_runtime::WatchReceiver;
@@ -34,33 +34,37 @@ impl FollowerAck {
     }
 }
 
-/// Checks that the leader's log agrees with the entries that this node has applied. Otherwise
-/// openraft would replace them, and this node's state would diverge.
+/// Checks that the leader's log agrees with the entries that this node has applied, or has `stored` as committed.
+/// Otherwise openraft would replace them, and with them perhaps the last copy of a command.
 ///
 /// # Errors
 /// When `request` proves that the leader's log has other entries.
 pub(crate) fn check_leader(
     raft: &Raft,
+    stored: Option<LogId>,
     request: &AppendEntriesRequest<TypeConfig>,
 ) -> Result<(), Fault> {
-    let Some(applied) = raft.data_metrics().borrow_watched().last_applied else { return Ok(()) };
+    let applied = raft.data_metrics().borrow_watched().last_applied;
+    let Some(committed) = applied.max(stored) else { return Ok(()) };
     let mut ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|it| it.log_id));
-    let Some(other) = ids.find(|id| contradicts(id, &applied)) else { return Ok(()) };
+    let Some(other) = ids.find(|id| contradicts(id, &committed)) else { return Ok(()) };
     // A deposed leader may lack committed entries. openraft rejects its request.
     if request.vote.leader_id < raft.server_metrics().borrow_watched().vote.leader_id {
         return Ok(());
     }
     let message = format!(
-        "the cluster has lost committed entries: this node has applied its log up to entry {} of term {}, and the \
-         leader has entry {} of term {}. The data of other members was restored from a copy, or their disks do not \
-         sync. Keep this data directory, since it may have the only copy of acknowledged commands, and replace the \
-         node",
-        applied.index, applied.leader_id.term, other.index, other.leader_id.term
+        "the cluster has lost committed entries: this node has committed entry {} of term {}, and the leader has entry \
+         {} of term {}. The data of other members was restored from a copy, or their disks do not sync. Keep this data \
+         directory, since it may have the only copy of acknowledged commands. Save them with `backup --stopped DIR \
+         --into NEW`, and restore that backup, or send them again and replace the node",
+        committed.index, committed.leader_id.term, other.index, other.leader_id.term
     );
     Err(Fault::new(FaultCode::Unreadable, message))
 }
 
 /// True if no log can have both entries: an index has one entry, and terms never decrease.
-fn contradicts(id: &LogId, applied: &LogId) -> bool {
-    id != applied && (id.index == applied.index || (id.index < applied.index && id > applied))
+fn contradicts(id: &LogId, committed: &LogId) -> bool {
+    let is_newer_before = id.index <= committed.index && id > committed;
+    let is_older_behind = id.index >= committed.index && id < committed;
+    is_newer_before || is_older_behind
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use catga_host::BoxFuture;
 use catga_journal::{AppendRejection, LogIndex};
 
-use crate::SnapshotStore;
+use crate::{LogId, SnapshotStore};
 
 /// The storage of a node.
 #[derive(Clone)]
@@ -24,6 +24,11 @@ pub trait StorageContext: Send + Sync + 'static {
     /// space is for votes and pending writes.
     fn is_full(&self) -> bool {
         false
+    }
+
+    /// The last entry that the log knows as committed. After a crash, the node may not have applied it yet.
+    fn committed(&self) -> Option<LogId> {
+        None
     }
 
     /// Why purged log segments stay on the disk, if they do.

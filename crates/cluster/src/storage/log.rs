@@ -254,6 +254,11 @@ impl LogStorage {
         self.0.shared.entries.lock().purged
     }
 
+    /// The last entry that the node has known as committed, also before its restart.
+    pub(crate) fn committed(&self) -> Option<LogId> {
+        self.0.shared.entries.lock().committed
+    }
+
     /// Fails writes that wait for disk space, now and later.
     pub fn stop_waiting(&self) {
         self.0.shared.is_stopping.store(true, Ordering::Relaxed);
@@ -356,6 +361,13 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         self.0.shared.entries.lock().vote = Some(*vote);
         self.send(WriteJob::Vote(*vote, flushed))?;
         wait.await.map_err(|_| io::Error::other("the log stopped before a vote was flushed"))?
+    }
+
+    /// The next write records it. Raft never reads it back: it only guards against a leader that lacks the entry.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
+        let mut entries = self.0.shared.entries.lock();
+        entries.committed = entries.committed.max(committed);
+        Ok(())
     }
 
     async fn append<I>(

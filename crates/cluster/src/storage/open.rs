@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use super::stagger;
 use crate::{
+    LogId,
     DataDir, LogStorage, PeerTransport, RaftLog, SnapshotFiles, StorageContext, StorageOptions,
     Store,
 };
@@ -142,6 +143,10 @@ struct DiskStorage {
 impl StorageContext for DiskStorage {
     fn is_full(&self) -> bool {
         self.log.is_full() || self.backlog.get().is_some_and(CheckpointBacklog::is_full)
+    }
+
+    fn committed(&self) -> Option<LogId> {
+        self.log.committed()
     }
 
     fn too_many_open_files(&self) -> bool {

@@ -59,6 +59,16 @@ fn leader_replicates_lost_entries_again() {
 
 #[test]
 fn node_stops_if_the_cluster_has_lost_what_it_applied() {
+    lose_three_orders_and_start_their_leader(false);
+}
+
+#[test]
+fn node_stops_after_a_crash_if_the_cluster_has_lost_what_it_committed() {
+    lose_three_orders_and_start_their_leader(true);
+}
+
+/// If the leader `crashes`, no checkpoint has the orders.
+fn lose_three_orders_and_start_their_leader(crashes: bool) {
     catga_testkit::run(1, async |test| {
         let mut cluster = TestCluster::on_raft(&test, 1, 3);
         let ([first, second, third], copy) = Box::pin(cluster_and_copy(&cluster)).await;
@@ -66,8 +76,13 @@ fn node_stops_if_the_cluster_has_lost_what_it_applied() {
         for _ in 0..3 {
             order(&first, "ann").await;
         }
+        if crashes {
+            cluster.kill(0).await;
+        }
         third.shutdown().await;
-        first.shutdown().await;
+        if !crashes {
+            first.shutdown().await;
+        }
         restore_third(&mut cluster, &copy).await;
         let (second, _third) = tokio::join!(start(&cluster, 1), start(&cluster, 2));
         order(&second, "ann").await;

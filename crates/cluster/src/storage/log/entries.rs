@@ -13,6 +13,7 @@ use crate::{LogId, TypeConfig, Vote};
 pub(super) struct Entries {
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<LogId>,
+    pub(super) committed: Option<LogId>,
     /// The index of the first entry in `slots`.
     first: u64,
     slots: VecDeque<EntrySlot>,

@@ -21,7 +21,7 @@ pub(super) const MEMBERS: FrameKind = owner(2);
 pub(super) const VOTE: FrameKind = owner(3);
 /// Truncates the log: the entry at its position and all later ones are removed.
 pub(super) const TRUNCATE: FrameKind = owner(4);
-/// The first record of each segment, which repeats the state at the end of the previous one.
+/// The [`HardState`]. It begins each segment, and follows a purge or a commit.
 pub(super) const STATE: FrameKind = owner(5);
 
 /// The state of the log beside its entries.
@@ -31,6 +31,8 @@ pub(super) struct HardState {
     pub(super) purged: Option<LogId>,
     /// The first segment that the log still needs; none if the stored record lacks it.
     pub(super) oldest: Option<u64>,
+    /// The last entry that the node knew as committed. It lags, since no write waits for it.
+    pub(super) committed: Option<LogId>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -41,6 +43,8 @@ struct StateRecord {
     purged: Option<LogIdRecord>,
     #[prost(uint64, optional, tag = "3")]
     oldest: Option<u64>,
+    #[prost(message, optional, tag = "4")]
+    committed: Option<LogIdRecord>,
 }
 
 pub(super) fn encode_vote(given: &Vote) -> Vec<u8> {
@@ -48,12 +52,21 @@ pub(super) fn encode_vote(given: &Vote) -> Vec<u8> {
 }
 
 pub(super) fn encode_state(state: &HardState) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode_state_into(state, &mut bytes);
+    bytes
+}
+
+/// Replaces the content of `bytes`.
+pub(super) fn encode_state_into(state: &HardState, bytes: &mut Vec<u8>) {
     let record = StateRecord {
         vote: state.vote.as_ref().map(vote_record),
         purged: state.purged.as_ref().map(log_id_record),
         oldest: state.oldest,
+        committed: state.committed.as_ref().map(log_id_record),
     };
-    record.encode_to_vec()
+    bytes.clear();
+    record.encode(bytes).expect("a vector grows as needed");
 }
 
 pub(super) fn decode_vote(frame: &Frame) -> Option<Vote> {
@@ -62,8 +75,12 @@ pub(super) fn decode_vote(frame: &Frame) -> Option<Vote> {
 
 pub(super) fn decode_state(frame: &Frame) -> Option<HardState> {
     let record = StateRecord::decode(frame.payload.clone()).ok()?;
-    let (vote, purged) = (record.vote.as_ref().map(vote), record.purged.as_ref().map(log_id));
-    Some(HardState { vote, purged, oldest: record.oldest })
+    Some(HardState {
+        vote: record.vote.as_ref().map(vote),
+        purged: record.purged.as_ref().map(log_id),
+        oldest: record.oldest,
+        committed: record.committed.as_ref().map(log_id),
+    })
 }
 
 /// The frame kind, header and payload of an entry.

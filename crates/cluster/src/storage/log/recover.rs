@@ -86,6 +86,7 @@ pub(super) async fn recover(
         dir: dir.to_owned(),
         options: *options,
         state: replay.state,
+        encoded_state: Vec::new(),
         segment,
         number,
         spare: None,

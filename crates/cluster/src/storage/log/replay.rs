@@ -94,6 +94,7 @@ impl Replay {
     /// Drops the purged entries, and returns the range of entries that are missing after them.
     pub(super) fn lost_entries(&mut self) -> Option<(u64, u64)> {
         self.entries.vote = self.state.vote;
+        self.entries.committed = self.state.committed;
         if let Some(purged) = self.state.purged {
             self.entries.purge(purged);
         }

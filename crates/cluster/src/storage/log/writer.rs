@@ -18,7 +18,7 @@ use openraft::storage::IOFlushed;
 use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
-use super::records::{HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_vote};
+use super::records::{HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_state_into, encode_vote};
 use super::zeros::ZerosAhead;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};
@@ -86,6 +86,8 @@ pub(super) struct LogWriter {
     pub(super) dir: PathBuf,
     pub(super) options: StorageOptions,
     pub(super) state: HardState,
+    /// Kept between batches, so that noting a commit allocates nothing.
+    pub(super) encoded_state: Vec<u8>,
     pub(super) segment: SegmentWriter,
     pub(super) number: u64,
     /// The next segment, already created.
@@ -153,7 +155,7 @@ impl LogWriter {
                 }
                 None if needs_mark => {
                     needs_mark = false;
-                    if let Err(error) = self.mark().await {
+                    if let Err(error) = self.become_idle(&shared).await {
                         return fail(&error, &shared, &mut queue);
                     }
                 }
@@ -164,6 +166,32 @@ impl LogWriter {
                 return fail(&error, &shared, &mut queue);
             }
         }
+    }
+
+    /// Writes what the next batch would have recorded: the last commit and the synced position.
+    async fn become_idle(&mut self, shared: &LogShared) -> Result<(), SegmentError> {
+        if self.note_committed(shared) {
+            self.commit(shared).await?;
+        }
+        self.mark().await
+    }
+
+    /// Adds the last commit to the batch, if it is new and the segment has room. Returns true if it was added.
+    ///
+    /// After a crash, the node thereby knows which entries no leader may replace.
+    fn note_committed(&mut self, shared: &LogShared) -> bool {
+        let committed = shared.entries.lock().committed;
+        if committed <= self.state.committed {
+            return false;
+        }
+        self.state.committed = committed;
+        encode_state_into(&self.state, &mut self.encoded_state);
+        // Otherwise the next segment begins with the state.
+        let has_room = self.segment.has_room(self.encoded_state.len());
+        if has_room {
+            self.segment.push(STATE, 0, &[&self.encoded_state]);
+        }
+        has_room
     }
 
     /// Writes the synced position to the file, durably. If the disk is full, this is left to the next batch.
@@ -245,6 +273,7 @@ impl LogWriter {
             match job {
                 WriteJob::Append(entries, waiter) => {
                     waiters.push(waiter);
+                    self.note_committed(shared);
                     for entry in &entries {
                         let (kind, head, bytes) = encode_entry(entry);
                         let index = entry.log_id.index;

@@ -27,7 +27,8 @@ fn any_record(choices: &mut Choices<'_>) -> Frame {
         0 => frame(VOTE, 0, encode_vote(&vote)),
         1 => {
             let (vote, purged) = (Some(vote), choices.flip().then_some(log_id));
-            let state = HardState { vote, purged, oldest: purged.map(|purged| purged.index) };
+            let oldest = purged.map(|purged| purged.index);
+            let state = HardState { vote, purged, oldest, committed: purged };
             frame(STATE, 0, encode_state(&state))
         }
         2 => entry_frame(&EntryOf::<TypeConfig> { log_id, payload: EntryPayload::Blank }),
