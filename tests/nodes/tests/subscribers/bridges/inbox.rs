@@ -38,6 +38,24 @@ fn a_message_of_a_queue_counts_once_and_is_acknowledged_also_after_a_rejection()
 }
 
 #[test]
+fn a_message_that_its_queue_would_soon_drop_is_a_dead_letter() {
+    catga_testkit::run(1, async |host| {
+        let queue = MemoryBroker::new().queue("commands");
+        for (number, deliveries) in [(1, "14"), (1, "15"), (2, "15")] {
+            let mut message = booking(number);
+            message.headers.insert("x-delivery-count".to_owned(), deliveries.to_owned());
+            queue.push(message);
+        }
+        let builder = ledger().host(host).take(Inbox::new(IN, queue.clone()).command::<Book>());
+        let node = builder.start().await.expect("it starts");
+        wait_until(&node, "all are acknowledged", async || queue.messages().is_empty()).await;
+        assert_eq!(numbers(&node).await, [1]);
+        let letters = wait_until_letters(&node, IN, 1).await;
+        assert!(letters.len() == 1 && letters[0].error.contains("15 times"), "{letters:?}");
+    });
+}
+
+#[test]
 fn poison_messages_are_dead_letters_once_and_can_be_retried() {
     catga_testkit::run(2, async |host| {
         let (queue, is_repaired) =

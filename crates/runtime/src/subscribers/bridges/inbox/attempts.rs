@@ -57,6 +57,10 @@ const NO_ID: &str = "it has no id, so it could take effect twice; let its produc
 const LOOPING: &str = "it has no id, and was handled three times because no acknowledgement reached the broker; \
                        discard this, and give the broker a longer timeout, such as `consumer_timeout`";
 
+/// The error of a message that its queue [will soon drop](Arrival::is_nearly_dropped).
+const NEARLY_DROPPED: &str = "the queue has delivered it 15 times without an acknowledgement, and may drop it after 20; \
+                              find out why the connection or the process has ended, and retry it";
+
 /// The outage that is reported while the journal has no room for another idempotency key.
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
                        `limits.keys` is raised on every node";
@@ -74,6 +78,8 @@ pub(super) struct Arrival<'a> {
     pub(super) writes: Writes,
     /// True if the message has taken effect several times in a row, and the queue has delivered it again each time.
     pub(super) is_looping: bool,
+    /// True if the queue drops the message after a few more deliveries. A dead letter keeps it.
+    pub(super) is_nearly_dropped: bool,
     /// Bounds the running attempts, if the source has several messages in progress at once.
     pub(super) limit: Option<&'a AttemptLimit>,
 }
@@ -116,7 +122,7 @@ impl<'a> Arrival<'a> {
     /// The arrival of a message that has no partition, no writes and no limit.
     pub(super) fn new(work: &'a Work, name: String) -> Self {
         let writes = Writes::default();
-        Self { work, name, partition: None, writes, is_looping: false, limit: None }
+        Self { work, name, partition: None, writes, is_looping: false, is_nearly_dropped: false, limit: None }
     }
 
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
@@ -282,6 +288,10 @@ impl Intake<'_> {
             } else if arrival.is_looping {
                 command = Err(LOOPING.to_owned());
             }
+        }
+
+        if arrival.is_nearly_dropped && command.is_ok() {
+            command = Err(NEARLY_DROPPED.to_owned());
         }
 
         let mut context = inbox.context_of(message, tenant);

@@ -18,6 +18,10 @@ use crate::subscribers::bridges::with_call_timeout;
 /// the broker's timeout for an acknowledgement, the message would otherwise run for ever.
 const EFFECTS_MAX: u32 = 3;
 
+/// A message that a quorum queue of RabbitMQ has delivered this often becomes a dead letter. By default, RabbitMQ 4
+/// drops it after 20 deliveries.
+const DELIVERIES_MAX: u32 = 15;
+
 /// The last message, until it is acknowledged. It may have no id, so it is recognized by its body.
 #[derive(Default)]
 struct Unacknowledged {
@@ -66,6 +70,8 @@ impl Intake<'_> {
             }
             let mut arrival = Arrival::new(work, name);
             arrival.is_looping = unacknowledged.effects >= EFFECTS_MAX;
+            let deliveries = message.header("x-delivery-count").and_then(|count| count.parse().ok());
+            arrival.is_nearly_dropped = deliveries >= Some(DELIVERIES_MAX);
             if let MessageOutcome::Recorded(_) = self.take(&message, arrival).await? {
                 unacknowledged.effects = unacknowledged.effects.saturating_add(1);
             }
