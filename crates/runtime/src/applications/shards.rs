@@ -35,6 +35,7 @@ pub(crate) mod rule;
 pub(crate) mod saga_search;
 mod stored_streams;
 mod survey;
+pub(crate) mod witnesses;
 
 use std::any::Any;
 use std::sync::Arc;

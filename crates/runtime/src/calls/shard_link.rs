@@ -20,6 +20,8 @@ pub(crate) struct ShardLink {
     /// True while the callee remembers that this node's own shard had a different journal, as when this node was
     /// started on the wrong data directory. This node then refuses direct calls.
     pub(crate) has_objection: AtomicBool,
+    /// True while this node is shard 0 on a journal that has run no command, and the callee has not answered.
+    pub(crate) is_awaited: AtomicBool,
 }
 
 impl ShardLink {

@@ -96,6 +96,7 @@ async fn compare(
         // calls.
         let checked = check_not_lost(calls, &description).await;
         shard.has_objection.store(checked.is_err(), Ordering::Relaxed);
+        shard.is_awaited.store(false, Ordering::Release);
         checked?;
     }
     let mut findings = mismatches(import, &description);
@@ -103,7 +104,7 @@ async fn compare(
     let has_same_journal = record.incarnation == Some(description.position.incarnation);
     if has_same_journal {
         if let Some(hand_over) = &record.hand_over {
-            event_watch.compare(calls, link, hand_over).await?;
+            findings.extend(event_watch.compare(calls, link, hand_over).await?);
         }
     } else if description.durable {
         let message = format!(

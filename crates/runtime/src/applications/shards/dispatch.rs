@@ -5,24 +5,21 @@
 //! that sends the call to the other shard.
 
 use std::any::Any;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Dispatch, Envelope, Fault, FaultCode, Request, Slot};
+use catga_core::{Answer, Dispatch, Envelope, Fault, Request, Slot};
 
 use super::Shards;
-use crate::calls::Link;
+use super::witnesses::Witnesses;
 
 /// Stands in for the handler of one message of a sharded contract.
 pub(crate) struct ShardDispatch<M> {
     pub(crate) shards: Shards,
     /// Indexed by shard number. This node's own shard has the local handler, and every other shard has an import.
     pub(crate) handlers: Vec<Box<dyn Dispatch<M>>>,
-    /// If this node is a shard, its links to the first few other shards. Those shards remember which journal this shard
-    /// had, and so can reveal that it was lost; see `check_journal`.
-    pub(crate) witnesses: Vec<Arc<Link>>,
+    pub(crate) witnesses: Witnesses,
     /// The incarnation of this node's journal.
     pub(crate) incarnation: u64,
 }
@@ -42,27 +39,24 @@ impl<M: Request> Dispatch<M> for ShardDispatch<M> {
         }
 
         let asked = envelope.as_ref().and_then(|envelope| envelope.shard).map(usize::from);
-        let chosen = check_journal(&self.witnesses)
-            .and_then(|()| choose_shard(&self.shards, M::NAME, &message, asked));
-        match chosen {
-            Ok(number) => self.handlers[number].start(message, envelope, slot, cx),
-            Err(fault) => Poll::Ready(Err(fault.into())),
+        let handler = match choose_shard(&self.shards, M::NAME, &message, asked) {
+            Ok(number) => &self.handlers[number],
+            Err(fault) => return Poll::Ready(Err(fault.into())),
+        };
+        if self.witnesses.agree() {
+            return handler.start(message, envelope, slot, cx);
         }
+        slot.start(cx, || async move {
+            self.witnesses.wait_until_they_agree().await?;
+            let mut slot = pin!(Slot::new());
+            let mut call = Some((message, envelope));
+            poll_fn(|cx| match call.take() {
+                Some((message, envelope)) => handler.start(message, envelope, slot.as_mut(), cx),
+                None => slot.as_mut().poll(cx).expect("a call that is pending is in its slot"),
+            })
+            .await
+        })
     }
-}
-
-/// Fails while one of the `witnesses` remembers a different journal of this shard.
-///
-/// A shard normally makes this check when it starts. But shard 0 may start while all others are down, and then cannot
-/// notice if its data directory is empty by mistake. So the check is also made for each call, and fails once a witness
-/// is back.
-fn check_journal(witnesses: &[Arc<Link>]) -> Result<(), Fault> {
-    let mut shards = witnesses.iter().filter_map(|link| link.shard.as_ref());
-    if shards.any(|shard| shard.has_objection.load(Ordering::Relaxed)) {
-        let why = "this shard has had another journal; see its health";
-        return Err(Fault::new(FaultCode::DependencyUnavailable, why));
-    }
-    Ok(())
 }
 
 /// Returns the number of the shard that must handle `message`.

@@ -20,6 +20,7 @@
 //! A journal without an identity may come from an empty directory that has replaced the real one by mistake. Each shard
 //! remembers the journal incarnation of the shards that it has called, and *objects* to such a replacement.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, StreamName};
@@ -106,6 +107,7 @@ impl ShardStart for OwnShard {
 
     fn record<'a>(&'a self, calls: &'a Calls) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
+            await_witness_if_empty(self, calls).await?;
             let own = self.identity();
             let mut conflicts = Conflicts::default();
             loop {
@@ -211,7 +213,8 @@ async fn confirm_with_first_shard(shard: &OwnShard, calls: &Calls) -> Result<(),
 
 /// Runs at the first start of shard 0, and fails if another shard objects to its journal.
 ///
-/// In a new installation, shard 0 starts before all others. So the start continues if they do not answer.
+/// In a new installation, shard 0 starts before all others. So the start continues if they do not answer, and calls
+/// [wait for one of them](await_witness_if_empty).
 async fn ask_for_objections(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
     // A journal in memory is new at each start, so no shard can object to it.
     if calls.journal().guarantees().survives == Survives::Nothing {
@@ -228,14 +231,38 @@ async fn ask_for_objections(shard: &OwnShard, calls: &Calls) -> Result<(), Fault
     Ok(())
 }
 
+/// Makes the calls of shard 0 wait until another shard has answered, if its journal has run no command. Only the other
+/// shards know whether such a journal replaces a lost one.
+async fn await_witness_if_empty(shard: &OwnShard, calls: &Calls) -> Result<(), Fault> {
+    let journal = calls.journal();
+    let is_in_memory = journal.guarantees().log == "memory";
+    if shard.number > 0 || is_in_memory || is_loss_accepted(&shard.shards.applications()[0]) {
+        return Ok(());
+    }
+    for message in shard.shards.keyed() {
+        if journal.record(&handled::key(message.name)).await?.is_some() {
+            return Ok(());
+        }
+    }
+    let links = shard.others().filter_map(|other| calls.links.get(other).ok());
+    for witness in links.filter_map(|link| link.shard.as_ref()) {
+        witness.is_awaited.store(true, Ordering::Release);
+    }
+    Ok(())
+}
+
+/// True if an operator has let the shard `name` begin again without its data.
+fn is_loss_accepted(name: &str) -> bool {
+    Environment::of_process().text(EMPTY_SHARD).is_ok_and(|empty| empty.as_deref() == Some(name))
+}
+
 /// Fails if this shard has lost its journal, according to the description of an `other` shard.
 ///
 /// The other shard remembers an incarnation of this shard. This journal must be that incarnation, or be restored from
 /// it. Otherwise the shard would serve all its keys as if they had no data.
 pub(crate) async fn check_not_lost(calls: &Calls, other: &Description) -> Result<(), Fault> {
     let Some((own, known)) = &other.journal_of_caller else { return Ok(()) };
-    // An operator has accepted the loss.
-    if Environment::of_process().text(EMPTY_SHARD).is_ok_and(|name| name.as_ref() == Some(own)) {
+    if is_loss_accepted(own) {
         return Ok(());
     }
     origin::check_descends(calls.journal(), *known).await.map_err(|_| {

@@ -14,6 +14,7 @@ use catga_core::{
 use super::Builder;
 use super::applications::dispatch_to;
 use super::assembly::Assembly;
+use crate::applications::shards::witnesses::Witnesses;
 use crate::applications::shards::identity::NEXT_ASKED;
 use crate::applications::shards::people::ShardPeople;
 use crate::applications::shards::rule::Rule;
@@ -201,7 +202,8 @@ impl Assembly {
             // has no link to itself, so the `filter_map` leaves it out.
             let witness_count = if own_shard.is_some() { NEXT_ASKED } else { 0 };
             let links = applications.iter().filter_map(|name| jobs.calls.links.get(name).ok());
-            let witnesses = links.take(witness_count).cloned().collect();
+            let links = links.take(witness_count).cloned().collect();
+            let witnesses = Witnesses { links, host: jobs.calls.node.host.clone() };
 
             registry.insert::<M>(ShardDispatch { shards, handlers, witnesses, incarnation });
         }));

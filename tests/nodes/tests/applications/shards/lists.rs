@@ -98,6 +98,8 @@ async fn a_shard_that_has_lost_its_directory_does_not_begin_again() {
         nodes[1 - lost].shutdown().await;
         if lost == 0 {
             let first = start_in(0, "empty").await.expect("no other shard runs");
+            let waited = first.send(Book(0, 3)).await.expect_err("no shard confirms its journal");
+            assert!(waited.to_string().contains("has an empty journal"), "{waited}");
             let _second = start_in(1, "b").await.expect("it starts");
             Wait::secs(30)
                 .until_async("its refusal", async || first.ask(Find(0)).await.is_err())
