@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use catga::status::Survives;
 use catga::backend::Backend;
 use catga::prelude::*;
 use catga::{Builder, Layer, StartError};
@@ -34,7 +35,7 @@ impl Orders {
 
 /// Starts a node in memory.
 pub(crate) async fn start() -> Result<Node, StartError> {
-    with_service(Catga::builder()).start().await
+    with_service(Catga::builder()).durability_min(Survives::Nothing).start().await
 }
 
 /// Starts a node on disk.

@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use catga::status::Survives;
 use catga::host::{Host, TokioHost};
 use catga::{Catga, Nats, OnServers};
 use harness::connection::Connection;
@@ -51,7 +52,7 @@ pub(crate) fn serve(subject: Subject) -> Result<()> {
                 let name = format!("function-{:016x}", TokioHost::current().random());
                 let builder = orders::with_service(Catga::builder()).name(name);
                 let nats = Nats::from_variables(&catga::Environment::of_process())?;
-                builder.nats(nats).start().await?
+                builder.nats(nats.app("catga")).durability_min(Survives::ProcessEnd).start().await?
             }
         };
         Ok(catga::serve(node, orders::routes()).await?)

@@ -1,6 +1,7 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
 
 pub use catga_core::Quarantined;
+pub use catga_journal::{Guarantees, Survives};
 pub use catga_runtime::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
     SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagaScope, SagasSeen, SearchText,

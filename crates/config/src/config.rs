@@ -97,13 +97,8 @@ impl Config {
         &self.listing
     }
 
-    /// Probable mistakes that are not errors, such as a misspelled `CATGA_CONFIG`. A node logs them at startup.
-    ///
-    /// ```
-    /// let loader = catga_config::Config::loader().variables([("CATGA_CONFG", "shop.toml")]);
-    /// assert!(loader.load()?.warnings()[0].contains("set CATGA_CONFIG"));
-    /// # Ok::<(), catga_config::ConfigError>(())
-    /// ```
+    /// Probable mistakes that are not errors, such as a value that a section of the program ignores. A node logs them at
+    /// startup.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }

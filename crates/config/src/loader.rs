@@ -151,9 +151,9 @@ impl Loader {
         entries.extend(self.values.iter().cloned());
         entries.extend(variables::entries(&variables, &sections, &mut faults));
         faults.extend(empty_sections_of_callers(&empty_tables, &entries));
-        let mut warnings = variables::misspellings_of_config(&variables);
-        warnings.extend(ignored_tables(&empty_tables, &entries, &own));
-        warnings.extend(variables::misspellings_of_hold(&variables));
+        faults.extend(variables::misspellings_of_config(&variables));
+        faults.extend(variables::misspellings_of_hold(&variables));
+        let mut warnings = Vec::from_iter(ignored_tables(&empty_tables, &entries, &own));
         if file.is_none() && self.text.is_none() {
             warnings.extend(misnamed_file(Path::new("")));
         }
@@ -164,7 +164,8 @@ impl Loader {
         for (key, check) in &self.sections {
             warnings.extend(check(&mut reader, key));
         }
-        warnings.extend(variables::misspellings_of_settings(&variables, &entries, &reader.known));
+        let misspellings = variables::misspellings_of_settings(&variables, &entries, &reader.known);
+        reader.faults.extend(misspellings);
         reader.reject_unknown(self.allows_other_sections.then_some(sections.as_slice()));
         let SettingReader { listing, faults, .. } = reader;
         if !faults.is_empty() {

@@ -49,6 +49,7 @@ sections! {
     NodeSettings {
         name: String = text().variable("NODE_ID"), "The name of the node";
         data_dir: PathBuf = path().variable("DATA_DIR"), "The data directory of the node";
+        durability_min: String = text().variable("DURABILITY_MIN").default("power-loss"), "What a commit must survive: `nothing`, `process-end`, `minority`, `power-loss` or `failover`";
         engine_version_max: u32 = count().variable("ENGINE_VERSION_MAX"), "The newest engine version to activate";
     }
     StorageSettings {

@@ -52,7 +52,7 @@ pub(crate) fn entries(
     entries
 }
 
-/// Returns a warning for each variable that resembles `CATGA_CONFIG`, unless `CATGA_CONFIG` is set.
+/// Returns an error for each variable that resembles `CATGA_CONFIG`, unless `CATGA_CONFIG` is set.
 pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
     misspellings(variables, CONFIG, "name the file of settings", |name| {
         let stem = ["file", "path", "toml"].iter().find_map(|end| name.strip_suffix(end));
@@ -62,7 +62,7 @@ pub(crate) fn misspellings_of_config(variables: &Variables) -> Vec<String> {
     })
 }
 
-/// Returns a warning for each variable that resembles `CATGA_HOLD_JOBS`, unless that is set.
+/// Returns an error for each variable that resembles `CATGA_HOLD_JOBS`, unless that is set.
 pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
     let is_near = |name: &str| is_within(1, name.trim_start_matches("catga"), "holdjobs");
     misspellings(variables, HOLD, "hold jobs", is_near)
@@ -70,11 +70,18 @@ pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
 
 fn misspellings(all: &Variables, right: &str, aim: &str, is_near: fn(&str) -> bool) -> Vec<String> {
     let wrong = all.keys().filter(|name| !all.contains_key(right) && is_near(&folded_name(name)));
-    let warning = |name| format!("the variable {name} has no effect; to {aim}, set {right}");
-    wrong.map(|name| warning(name.escape_default())).collect()
+    wrong.map(|name| without_effect(name, &format!("to {aim}, set {right}"))).collect()
 }
 
-/// Returns a warning for each variable that is not read, and resembles that of a `known` setting which no other
+fn without_effect(name: &str, remedy: &str) -> String {
+    let name = name.escape_default();
+    format!(
+        "the variable {name} has no effect; {remedy}. If it has another purpose, unset it or declare it with \
+         `Loader::own_variables`"
+    )
+}
+
+/// Returns an error for each variable that is not read, and resembles that of a `known` setting which no other
 /// variable sets. A setting from the code has none, since the program may have read the variable itself.
 pub(crate) fn misspellings_of_settings(
     variables: &Variables,
@@ -96,7 +103,7 @@ pub(crate) fn misspellings_of_settings(
     // Kubernetes sets `NAME_PORT` to such an address for each service.
     let is_of_service = |value: &OsString| value.as_encoded_bytes().starts_with(b"tcp://");
     let unread = variables.iter().filter(|(name, value)| !is_read(name) && !is_of_service(value));
-    let warning = |(name, _): (&String, _)| {
+    let error = |(name, _): (&String, _)| {
         let folded = folded_name(name);
         let Spellings { key, variable, .. } = match folded.strip_prefix("catga") {
             Some(rest) => {
@@ -104,10 +111,9 @@ pub(crate) fn misspellings_of_settings(
             }
             None => unset.iter().find(|it| it.is_near(&folded))?,
         };
-        let name = name.escape_default();
-        Some(format!("the variable {name} has no effect; to set `{key}`, name it {variable}"))
+        Some(without_effect(name, &format!("to set `{key}`, name it {variable}")))
     };
-    unread.filter_map(warning).collect()
+    unread.filter_map(error).collect()
 }
 
 /// The names of a setting. They are [folded](folded_name) once, since a pod may have thousands of variables.

@@ -27,41 +27,42 @@ fn a_byte_order_mark_or_blanks_in_the_name_of_a_setting_are_an_error() {
     assert!(loader("", &harmless).load().is_ok());
 }
 
-#[test]
-fn a_misspelled_name_of_the_file_variable_is_a_warning() {
-    let warnings = |variables: &[(&str, &str)]| {
-        loader("", variables).load().expect("valid").warnings().to_vec()
-    };
-    for name in ["CATGA_CONFG", "catga_config", "CATGA_CONF", "CAGTA_CONFIG", "CATGA_CONFIG_FILE"] {
-        assert!(warnings(&[(name, "a.toml")])[0].contains(name), "{name}");
-        assert!(warnings(&[(name, "a.toml"), ("CATGA_CONFIG", "a.toml")]).is_empty());
-    }
-    assert!(warnings(&[("CARGO_CONFIG", "a"), ("CONFIG", "a")]).is_empty());
+/// The faults of `loader` about variables that have no effect.
+fn misspellings(loader: &Loader) -> Vec<String> {
+    let text = loader.load().err().map(|error| error.to_string()).unwrap_or_default();
+    text.lines().filter(|line| line.contains("has no effect")).map(str::to_owned).collect()
 }
 
 #[test]
-fn a_misspelled_variable_of_a_setting_is_a_warning() {
-    let warnings = |variables: &[(&str, &str)]| {
-        loader("", variables).load().expect("valid").warnings().to_vec()
-    };
+fn a_misspelled_name_of_the_file_variable_is_an_error() {
+    let found = |variables: &[(&str, &str)]| misspellings(&loader("", variables));
+    for name in ["CATGA_CONFG", "catga_config", "CATGA_CONF", "CAGTA_CONFIG", "CATGA_CONFIG_FILE"] {
+        assert!(found(&[(name, "a.toml")])[0].contains(name), "{name}");
+        assert!(found(&[(name, "a.toml"), ("CATGA_CONFIG", "a.toml")]).is_empty());
+    }
+    assert!(loader("", &[("CARGO_CONFIG", "a"), ("CONFIG", "a")]).load().is_ok());
+}
+
+#[test]
+fn a_misspelled_variable_of_a_setting_is_an_error_unless_the_program_owns_it() {
     for (name, meant) in [
         ("CLUSTER_MEMBER", "CLUSTER_MEMBERS"),
         ("ADMIN_TOKN", "ADMIN_TOKEN"),
         ("DATADIR", "DATA_DIR"),
         ("CATGA_DATA_DIR", "DATA_DIR"),
         ("CATGA_LIMITS_DEADLINE", "CATGA__LIMITS__DEADLINE"),
+        ("JOURNAL_IN", "Journal__In"),
     ] {
-        let found = warnings(&[(name, "hunter2")]);
-        assert!(
-            found.len() == 1 && found[0].contains(name) && found[0].ends_with(meant),
-            "{found:?}"
-        );
+        let misspelled = loader("", &[(name, "hunter2")]);
+        let found = misspellings(&misspelled);
+        assert!(found.len() == 1 && found[0].contains(name), "{found:?}");
+        assert!(found[0].contains(&format!("name it {meant}.")), "{found:?}");
         assert!(!found[0].contains("hunter2"), "{found:?}");
-        assert!(warnings(&[(name, "hunter2"), (meant, "5s")]).is_empty(), "{name}");
+        assert!(misspelled.own_variables([name]).load().is_ok(), "{name}");
+        assert!(misspellings(&loader("", &[(name, "hunter2"), (meant, "5s")])).is_empty(), "{name}");
     }
-    assert!(warnings(&[("JOURNAL_IN", "postgres")]).concat().ends_with("Journal__In"));
     let of_others = [("CATGA_PORT", "tcp://10.0.0.1:80"), ("CLUSTER_IP", "a"), ("NATS_URL", "a")];
-    assert!(warnings(&of_others).is_empty());
+    assert!(loader("", &of_others).load().is_ok());
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn library(name: &str, value: &str) -> Loader {
 }
 
 #[test]
-fn a_misspelled_hold_or_override_of_the_file_is_a_warning() {
+fn a_misspelled_hold_or_override_of_the_file_is_an_error() {
     for (name, meant) in [
         ("CATGA_HOLD_JOB", "CATGA_HOLD_JOBS"),
         ("HOLD_JOBS", "CATGA_HOLD_JOBS"),
@@ -104,9 +105,9 @@ fn a_misspelled_hold_or_override_of_the_file_is_a_warning() {
         ("CATGA_LIB__BANNED", "CATGA__LIB__BANNED"),
         ("CATGA_LIMITS_RERUNS", "CATGA__LIMITS__RERUNS"),
     ] {
-        let warnings = |name| library(name, "1").load().expect("valid").warnings().to_vec();
-        assert!(matches!(&*warnings(name), [only] if only.ends_with(meant)), "{name}");
-        assert!(warnings(meant).is_empty(), "{meant}");
+        let found = |name| misspellings(&library(name, "1"));
+        assert!(matches!(&*found(name), [only] if only.contains(&format!(" {meant}."))), "{name}");
+        assert!(found(meant).is_empty(), "{meant}");
     }
 }
 

@@ -1,6 +1,7 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -98,6 +99,12 @@ pub trait Host: fmt::Debug + Send + Sync + 'static {
     /// The default is the [`build_id`](Self::build_id).
     fn executable_hash(&self) -> Option<u64> {
         self.build_id()
+    }
+
+    /// True if the files in `dir` are lost when the machine restarts, as on a tmpfs. None in a simulation.
+    fn keeps_in_memory(&self, dir: &Path) -> Option<bool> {
+        _ = dir;
+        None
     }
 
     /// Checks whether the machine meets the needs of a node. The future may block. None in a simulation.

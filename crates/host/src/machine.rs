@@ -10,6 +10,8 @@ mod open_files;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use self::file_system::is_in_memory;
+
 /// What [`Host::check_machine`](crate::Host::check_machine) checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MachineNeeds {

@@ -3,6 +3,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
+use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -134,6 +135,10 @@ impl Host for TokioHost {
 
     fn executable_hash(&self) -> Option<u64> {
         crate::build_id::executable_hash()
+    }
+
+    fn keeps_in_memory(&self, dir: &Path) -> Option<bool> {
+        Some(machine::is_in_memory(dir))
     }
 
     fn check_machine(&self, needs: MachineNeeds) -> Option<BoxFuture<'static, Vec<MachineCheck>>> {

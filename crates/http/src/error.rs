@@ -83,6 +83,9 @@ pub enum ServeError {
     /// The server would open its routes to other machines, and has neither callers nor `Routes::public`.
     #[error("{0}")]
     Exposed(String),
+    /// The node could lose the commands that the server acknowledges.
+    #[error(transparent)]
+    NotDurable(catga_runtime::StartFault),
     /// Files or variables have settings, and the node has no configuration that would apply them.
     #[error(
         "the node does not apply {}: add `.config(&Config::load()?)` to its builder, or remove what is not meant for it{}",

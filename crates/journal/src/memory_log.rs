@@ -112,7 +112,8 @@ impl Log for MemoryLog {
     }
 
     fn guarantees(&self) -> Guarantees {
-        Guarantees::new("memory", Survives::Nothing)
+        let remedy = "add `.data_dir(…)` to the builder, or set DATA_DIR if it has `.config(…)`";
+        Guarantees::weak("memory", Survives::Nothing, remedy)
     }
 
     async fn shutdown(&self) {

@@ -75,6 +75,8 @@ pub use leases::{Lease, LeaseStatus};
 pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
 pub use maintenance::rehearsal::Rehearsal;
 pub use maintenance::tenants::{ClearedTenant, TenantStreams, Tenants};
+#[doc(hidden)]
+pub use node::durability::is_development;
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};

@@ -34,6 +34,7 @@ pub(crate) mod cluster_changes;
 pub(crate) mod cluster_view;
 mod current_views;
 mod dispatch;
+pub(crate) mod durability;
 mod features;
 #[cfg(test)]
 mod fuzz;
@@ -203,6 +204,7 @@ pub(crate) struct Program {
     /// The settings from the node's configuration; `None` without a configuration.
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) has_layers: bool,
+    pub(crate) durability: durability::Durability,
 }
 
 /// The metrics of a node, and the state of its health checks.

@@ -1,7 +1,8 @@
 //! Starts one node. This is the only code of a node that depends on the choice of NATS, Redis, PostgreSQL or MongoDB.
 
 use catga::prelude::*;
-use catga::{Nats, Postgres, Redis, VariableError};
+use catga::status::Survives;
+use catga::{Nats, Postgres, Redis, Servers, VariableError};
 
 use crate::service::{Billing, EventLog, Orders, routes};
 
@@ -77,15 +78,18 @@ pub(crate) async fn serve(role: Role, over: Over) -> catga::Result<()> {
 
     // By default, a node on NATS opens no port. These nodes serve HTTP, so they need `open_port`.
     let nats = || Nats::from_variables(variables).map(Nats::open_port);
-    let builder = match over {
-        Over::Nats => builder.nats(nats()?),
-        Over::Redis => builder.nats(nats()?.journal(Redis::from_variables(variables)?)),
-        Over::Postgres => builder.postgres(Postgres::from_variables(variables)?),
+    let servers: Servers = match over {
+        Over::Nats => nats()?.into(),
+        Over::Redis => nats()?.journal(Redis::from_variables(variables)?).into(),
+        Over::Postgres => Postgres::from_variables(variables)?.into(),
         #[cfg(feature = "mongodb")]
-        Over::Mongodb => builder.nats(nats()?.journal(catga::Mongo::from_variables(variables)?)),
+        Over::Mongodb => nats()?.journal(catga::Mongo::from_variables(variables)?).into(),
         #[cfg(not(feature = "mongodb"))]
         Over::Mongodb => return Err(Fault::invalid(WITHOUT_MONGODB).into()),
     };
+    // The example runs on a JetStream with its defaults, which loses the last orders in a power failure. Remove
+    // `.durability_min` for real orders: the node then names the settings that its servers need.
+    let builder = builder.servers(servers.app("catga")).durability_min(Survives::ProcessEnd);
 
     // The node keeps the history and the table in DATA_DIR. Without that variable, it reads the whole journal into
     // memory at each start.

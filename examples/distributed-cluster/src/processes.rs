@@ -57,6 +57,10 @@ pub(crate) async fn start_nodes(
         let options = ServerOptions::new(&program, dir.join(name)).node(name).verbose();
         let mut options = options.arguments(["--role", role, "--over", name_of(over)]);
         options.variables.extend_from_slice(variables);
+        // A Redis with its defaults may lose orders in any crash, which does no harm in this demonstration.
+        if over == Over::Redis && std::env::var_os("DURABILITY_MIN").is_none() {
+            options.variables.push(("DURABILITY_MIN", "nothing".to_owned()));
+        }
         nodes.push(Server::standalone(options, port));
     }
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::status::Survives;
 use catga::backend::{Backend, Memory, Parts};
 use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
@@ -85,7 +86,10 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
         _ => (builder, routes),
     };
     let started = match &options.storage {
-        Storage::Memory => builder.backend(OnlyMemory).start().await,
+        Storage::Memory => {
+            // `--memory` has asked for that.
+            builder.backend(OnlyMemory).durability_min(Survives::Nothing).start().await
+        }
         Storage::Disk(data) => builder.data_dir(data.dir()).start().await,
         Storage::Servers(servers, data) => {
             builder.servers(Servers::clone(servers)).data_dir(data.dir()).start().await

@@ -129,8 +129,8 @@ impl Servers {
         Ok(Self { settings, ..servers })
     }
 
-    /// Sets the application name (`catga`). `Catga__App` overrides it. Streams, schemas and keys are named after it,
-    /// so that several applications can share a server.
+    /// Sets the application name. `Catga__App` overrides it. Streams, schemas and keys are named after it, so that
+    /// several applications can share a server. Only a debug build that cargo has started needs none, and is `catga`.
     #[must_use]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.application = Some(name.into());
@@ -257,6 +257,12 @@ impl Servers {
         #[cfg(not(feature = "postgres"))]
         let port = None;
         node_name::default_name(&self.settings, port)
+    }
+
+    /// True if a deployment would use the default name, as any other program on these servers may.
+    fn needs_name(&self) -> bool {
+        let is_named = self.application.is_some() || self.settings.app.is_set();
+        !is_named && !matches!(self.kind, Kind::Connected(..)) && !catga_runtime::is_development()
     }
 
     fn application(&self) -> Result<String, VariableError> {

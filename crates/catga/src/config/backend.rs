@@ -122,6 +122,13 @@ fn check_alone(config: &Config, node: &Overridable, has_disk: bool) -> Result<()
             return Err(invalid(setting, "blank", why));
         }
     }
+    if settings.cluster.secret.is_set() {
+        let why = format!(
+            "the node would {fate}, and each replica would have a journal of its own; set CLUSTER_MEMBERS, or \
+             remove CLUSTER_SECRET"
+        );
+        return Err(invalid(settings.cluster.secret.path(), "set without members", why));
+    }
     check_connections(config, node, has_disk, fate)
 }
 

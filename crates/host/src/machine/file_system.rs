@@ -5,6 +5,8 @@ use rustix::fs::{Access, access};
 
 use super::{MachineCheck, Severity, existing};
 
+const IN_MEMORY: [&str; 3] = ["tmpfs", "ramfs", "rootfs"];
+
 /// A line of `/proc/self/mountinfo` (proc_pid_mountinfo(5)).
 #[derive(Debug, PartialEq, Eq)]
 struct Mount {
@@ -19,9 +21,7 @@ pub(super) fn check(dir: &Path) -> MachineCheck {
         let found = format!("{} is a file, not a directory", there.display());
         return MachineCheck::new("file system", Severity::Error, found);
     }
-    // Only Linux has this file.
-    let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-    let mount = mount_of(&there, &mounts);
+    let mount = mount_of(&there, &mounts());
     let writable = access(&there, Access::WRITE_OK | Access::EXEC_OK);
     let (severity, found) = match (writable, mount) {
         (Err(error), _) => {
@@ -34,12 +34,22 @@ pub(super) fn check(dir: &Path) -> MachineCheck {
     MachineCheck::new("file system", severity, found)
 }
 
+/// True if `dir`, or the part of it that exists, is on a file system in memory.
+pub(crate) fn is_in_memory(dir: &Path) -> bool {
+    mount_of(&existing(dir), &mounts()).is_some_and(|mount| IN_MEMORY.contains(&&*mount.kind))
+}
+
+/// Empty on other systems than Linux.
+fn mounts() -> String {
+    fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()
+}
+
 fn evaluate(mount: &Mount) -> (Severity, String) {
     let Mount { at, kind, is_read_only } = mount;
     let on = format!("{kind}, mounted at {}", at.display());
     let warning = match kind.as_str() {
         _ if *is_read_only => return (Severity::Error, format!("{on}, is read-only")),
-        "tmpfs" | "ramfs" | "rootfs" => "the data is lost when the machine restarts",
+        _ if IN_MEMORY.contains(&&**kind) => "the data is lost when the machine restarts",
         "overlay" | "aufs" => "the data is lost with the container: mount a volume",
         _ if ["nfs", "cifs", "smb", "9p", "fuse"]
             .iter()

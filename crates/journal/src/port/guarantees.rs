@@ -8,12 +8,19 @@ pub struct Guarantees {
     pub log: &'static str,
     /// What an acknowledged effect survives.
     pub survives: Survives,
+    /// What an operator must change so that an effect survives a power failure; empty if it does.
+    pub remedy: &'static str,
 }
 
 impl Guarantees {
     /// The guarantees of the log called `log`.
     pub const fn new(log: &'static str, survives: Survives) -> Self {
-        Self { log, survives }
+        Self { log, survives, remedy: "" }
+    }
+
+    /// The guarantees of a log whose effects a power failure may lose, until an operator follows the `remedy`.
+    pub const fn weak(log: &'static str, survives: Survives, remedy: &'static str) -> Self {
+        Self { log, survives, remedy }
     }
 }
 
@@ -32,6 +39,14 @@ pub enum Survives {
     PowerLoss,
     /// A power failure of all nodes, and the permanent loss of any minority.
     Failover,
+}
+
+impl Survives {
+    /// The level that is displayed as `name`, in any case.
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Nothing, Self::ProcessEnd, Self::Minority, Self::PowerLoss, Self::Failover];
+        all.into_iter().find(|level| level.to_string().eq_ignore_ascii_case(name))
+    }
 }
 
 impl fmt::Display for Survives {

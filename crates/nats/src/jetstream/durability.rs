@@ -1,4 +1,4 @@
-use catga_journal::Survives;
+use catga_journal::{Guarantees, Survives};
 use catga_tape::StoreError;
 use futures_util::future::join_all;
 
@@ -6,6 +6,8 @@ use super::monitor::{self, ServerSettings};
 use super::stream::{JournalStream, StreamInfo};
 use super::version;
 use crate::NatsConnection;
+
+const LOG: &str = "jetstream";
 
 /// What an acknowledged message of a stream survives, with the settings of its servers.
 #[derive(Debug)]
@@ -15,6 +17,8 @@ pub(super) struct Durability {
     not_syncing: Vec<String>,
     /// The servers of the stream whose setting is unknown.
     unchecked: Vec<String>,
+    /// True if this release of NATS may lose acknowledged messages when the leader of the stream changes.
+    has_unsafe_elections: bool,
 }
 
 impl Durability {
@@ -36,7 +40,10 @@ impl Durability {
                 None => unchecked.push(server),
             }
         }
-        Ok(Self { replicas: info.config.num_replicas, not_syncing, unchecked })
+        let replicas = info.config.num_replicas;
+        let version = stream.connection.client().server_info().version;
+        let has_unsafe_elections = replicas > 1 && version::may_lose_replicated_messages(&version);
+        Ok(Self { replicas, not_syncing, unchecked, has_unsafe_elections })
     }
 
     /// True if all servers of the stream are known to sync each message.
@@ -44,31 +51,31 @@ impl Durability {
         self.not_syncing.is_empty() && self.unchecked.is_empty()
     }
 
-    pub(super) fn survives(&self) -> Survives {
+    pub(super) fn guarantees(&self) -> Guarantees {
+        if self.has_unsafe_elections {
+            let remedy = "upgrade NATS to 2.12.6, 2.14 or later";
+            return Guarantees::weak(LOG, Survives::Nothing, remedy);
+        }
+        let remedy = "set `sync_interval: always` in the `jetstream` block of each NATS server, and Nats__Monitor to \
+                      the monitoring ports of all of them";
         // Two replicas cannot tolerate the loss of either.
         match (self.replicas >= 3, self.syncs()) {
-            (true, true) => Survives::Failover,
-            (true, false) => Survives::Minority,
-            (false, true) => Survives::PowerLoss,
-            (false, false) => Survives::ProcessEnd,
+            (true, true) => Guarantees::new(LOG, Survives::Failover),
+            (false, true) => Guarantees::new(LOG, Survives::PowerLoss),
+            (true, false) => Guarantees::weak(LOG, Survives::Minority, remedy),
+            (false, false) => Guarantees::weak(LOG, Survives::ProcessEnd, remedy),
         }
     }
 
-    /// Warns of server settings and versions that weaken durability.
+    /// Names the servers that weaken durability, and warns of a setting that has no effect.
     pub(super) fn log(&self, stream: &JournalStream) {
-        let (name, survives) = (&stream.name.stream, self.survives());
-        if !self.not_syncing.is_empty() {
-            tracing::warn!(
-                stream = name, %survives, servers = self.not_syncing.join(","),
-                "NATS acknowledges records before it syncs them, so a power failure may lose the last two minutes, or \
-                 what sync_interval says: set `sync_interval: always` in its jetstream block"
-            );
-        } else if !self.unchecked.is_empty() {
-            tracing::warn!(
-                stream = name, %survives, servers = self.unchecked.join(","),
-                "cannot tell whether NATS syncs records before it acknowledges them. By default a power failure may \
-                 lose the last two minutes: set `sync_interval: always` in its jetstream block, and Nats__Monitor to \
-                 the monitoring ports of all servers"
+        let name = &stream.name.stream;
+        if !self.syncs() {
+            tracing::info!(
+                stream = name,
+                not_syncing = self.not_syncing.join(","),
+                unchecked = self.unchecked.join(","),
+                "these NATS servers are not known to sync records before they acknowledge them"
             );
         }
         let wanted = stream.connection.options().replicas;
@@ -78,14 +85,6 @@ impl Durability {
                 replicas = self.replicas,
                 wanted,
                 "Nats__Replicas does not change an existing stream: use `nats stream edit --replicas`"
-            );
-        }
-        let version = stream.connection.client().server_info().version;
-        if self.replicas > 1 && version::may_lose_replicated_messages(&version) {
-            tracing::warn!(
-                version,
-                "this release of NATS may lose acknowledged records when the leader of a stream changes: upgrade it \
-                 to 2.12.6, 2.14 or later"
             );
         }
     }

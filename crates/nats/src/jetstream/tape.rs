@@ -3,7 +3,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
-use catga_journal::Guarantees;
 use catga_tape::{Ends, ReadPace, Records, StoreError, Tape, TapeProperties, WriteError};
 
 use super::api::{ApiError, code};
@@ -45,7 +44,7 @@ impl JetStreamTape {
         let of_stream = usize::try_from(settings.max_msg_size).ok().filter(|max| *max > 0);
         let message_bytes_max = of_stream.unwrap_or(usize::MAX).min(MESSAGE_BYTES_MAX);
         let properties = TapeProperties {
-            guarantees: Guarantees::new("jetstream", durability.survives()),
+            guarantees: durability.guarantees(),
             record_bytes_max: message_bytes_max.saturating_sub(HEADER_BYTES),
             // The server syncs each message separately. With one write in flight, the next record batches more
             // effects.

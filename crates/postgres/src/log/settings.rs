@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_journal::Survives;
+use catga_journal::{Guarantees, Survives};
 use catga_tape::StoreError;
 use tokio_postgres::types::Type;
 
@@ -61,7 +61,7 @@ impl Settings {
         Ok(read.await?)
     }
 
-    /// Returns what a record in `table` survives, and logs a warning if a power failure may lose it.
+    /// Returns what a record in `table` survives.
     ///
     /// # Errors
     /// When the server may delete the records, or store two at one place.
@@ -69,7 +69,7 @@ impl Settings {
         self,
         connections: &Connections,
         table: &str,
-    ) -> Result<Survives, StoreError> {
+    ) -> Result<Guarantees, StoreError> {
         let (server, table) = (&connections.server.location, connections.names.qualified(table));
         if !self.is_logged {
             return Err(StoreError::Unusable(format!(
@@ -80,17 +80,12 @@ impl Settings {
         if !self.has_key {
             return Err(without_key(connections, &table));
         }
-        let settings = [("fsync", self.has_fsync), ("full_page_writes", self.has_full_page_writes)];
-        if let Some((setting, _)) = settings.into_iter().find(|(_, is_on)| !is_on) {
-            tracing::warn!(
-                %server,
-                "PostgreSQL runs with {setting}=off, so that a power failure may lose acknowledged commands: set \
-                 {setting}=on"
-            );
-            return Ok(Survives::ProcessEnd);
+        if !self.has_fsync || !self.has_full_page_writes {
+            let remedy = "run PostgreSQL with `fsync = on` and `full_page_writes = on`";
+            return Ok(Guarantees::weak("postgres", Survives::ProcessEnd, remedy));
         }
         // A synchronous standby does not raise this. If the wait for it is cancelled or the server restarts, an
         // unreplicated record becomes visible, and it counts once it is read.
-        Ok(Survives::PowerLoss)
+        Ok(Guarantees::new("postgres", Survives::PowerLoss))
     }
 }

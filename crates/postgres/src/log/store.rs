@@ -75,8 +75,8 @@ impl PostgresStore {
         let Some(settings) = Settings::read(&self.connections, table).await? else {
             return Err(StoreError::Missing(format!("{self} has no table {table}")));
         };
-        let survives = settings.check(&self.connections, table)?;
-        Ok(Arc::new(PostgresTape::new(self.connections.clone(), table, survives)))
+        let guarantees = settings.check(&self.connections, table)?;
+        Ok(Arc::new(PostgresTape::new(self.connections.clone(), table, guarantees)))
     }
 }
 

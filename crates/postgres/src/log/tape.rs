@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
-use catga_journal::{Guarantees, Survives};
+use catga_journal::Guarantees;
 use catga_tape::adapter::{Announcements, RecordReader, check_record_sizes};
 use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
 use tokio_postgres::error::SqlState;
@@ -31,11 +31,11 @@ pub(super) struct PostgresTape {
     table: String,
     insert: Arc<str>,
     announced: Announcements,
-    survives: Survives,
+    guarantees: Guarantees,
 }
 
 impl PostgresTape {
-    pub(super) fn new(connections: Arc<Connections>, table: &str, survives: Survives) -> Self {
+    pub(super) fn new(connections: Arc<Connections>, table: &str, guarantees: Guarantees) -> Self {
         let table = connections.names.qualified(table);
         // No sequence: its numbers may commit out of order, and a reader would skip rows.
         // A restore replaces the table under running nodes, and adds its key last.
@@ -51,7 +51,7 @@ impl PostgresTape {
              select case when has_key then (select count(*) from stored) end from checked"
         );
         let announced = Announcements::default();
-        Self { connections, table, insert: insert.into(), announced, survives }
+        Self { connections, table, insert: insert.into(), announced, guarantees }
     }
 }
 
@@ -115,7 +115,7 @@ impl Tape for PostgresTape {
 
     fn properties(&self) -> TapeProperties {
         TapeProperties {
-            guarantees: Guarantees::new("postgres", self.survives),
+            guarantees: self.guarantees,
             record_bytes_max: RECORD_BYTES_MAX,
             // A second write would wait for the commit of the first, and then have a sync of its own.
             writes_in_flight_max: 1,

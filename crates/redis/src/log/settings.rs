@@ -1,7 +1,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use catga_journal::Survives;
+use catga_journal::{Guarantees, Survives};
 use catga_tape::StoreError;
 use redis::cmd;
 
@@ -29,8 +29,8 @@ impl Settings {
         Ok(Self { info, config: config.await.unwrap_or_default() })
     }
 
-    /// Returns what a record survives, and logs a warning for each way in which it may be lost.
-    pub(super) fn survives(&self, server: &Location) -> Survives {
+    /// Returns what a record survives, and logs a warning if a failover may lose it.
+    pub(super) fn guarantees(&self, server: &Location) -> Guarantees {
         if self.info.field("connected_slaves").is_some_and(|replicas| replicas != "0") {
             tracing::warn!(
                 %server,
@@ -39,27 +39,18 @@ impl Settings {
         }
         let setting = |name: &str| self.config.get(name).map(String::as_str);
         let skips_syncs = setting("no-appendfsync-on-rewrite") == Some("yes");
-        let (survives, cause) = match setting("appendfsync") {
-            _ if self.info.field("aof_enabled") != Some("1") => (
-                Survives::Nothing,
-                "runs with `appendonly no`: set `appendonly yes` and `appendfsync always`",
-            ),
-            Some("always") if !skips_syncs => return Survives::PowerLoss,
-            Some("always") => {
-                (Survives::ProcessEnd, "runs with `no-appendfsync-on-rewrite yes`: set it to `no`")
+        let (survives, remedy) = match setting("appendfsync") {
+            _ if self.info.field("aof_enabled") != Some("1") => {
+                (Survives::Nothing, "run Redis with `appendonly yes` and `appendfsync always`")
             }
-            Some("no") => (Survives::ProcessEnd, "runs with `appendfsync no`: set it to `always`"),
+            Some("always") if !skips_syncs => return Guarantees::new("redis", Survives::PowerLoss),
+            Some("always") => (Survives::ProcessEnd, "run Redis with `no-appendfsync-on-rewrite no`"),
+            Some("no") => (Survives::ProcessEnd, "run Redis with `appendfsync always`"),
             // During a sync, Redis may acknowledge a write up to 2 s before writing it (`flushAppendOnlyFile` in
             // aof.c).
-            Some(_) => (Survives::Nothing, "runs with `appendfsync everysec`: set it to `always`"),
-            None => (
-                Survives::Nothing,
-                "does not answer CONFIG GET: check that `appendfsync` is `always`",
-            ),
+            Some(_) => (Survives::Nothing, "run Redis with `appendfsync always`"),
+            None => (Survives::Nothing, "let Redis answer CONFIG GET, which must show `appendfsync always`"),
         };
-        let failure =
-            if survives == Survives::Nothing { "a crash of Redis" } else { "a power failure" };
-        tracing::warn!(%server, "{failure} may lose acknowledged commands, because Redis {cause}");
-        survives
+        Guarantees::weak("redis", survives, remedy)
     }
 }

@@ -95,7 +95,7 @@ impl RedisStore {
         if !self.exists(&key).await? {
             return Err(StoreError::Missing(format!("Redis at {location} has no stream {key}")));
         }
-        let tape = RedisTape::new(self.connections.clone(), key, settings.survives(location));
+        let tape = RedisTape::new(self.connections.clone(), key, settings.guarantees(location));
         // Fails for a key of another type.
         tape.ends().await?;
         self.connections.holds_journal.store(true, Ordering::Relaxed);

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
-use catga_journal::{Guarantees, Survives};
+use catga_journal::Guarantees;
 use catga_tape::adapter::{RecordReader, check_record_sizes};
 use catga_tape::{Ends, ReadPace, Records, Space, StoreError, Tape, TapeProperties, WriteError};
 use redis::cmd;
@@ -58,13 +58,13 @@ const CUT: &str = with_last_place!(
 pub(super) struct RedisTape {
     connections: Arc<Connections>,
     key: String,
-    survives: Survives,
+    guarantees: Guarantees,
     pace: ReadPace,
 }
 
 impl RedisTape {
-    pub(super) fn new(connections: Arc<Connections>, key: String, survives: Survives) -> Self {
-        Self { connections, key, survives, pace: ReadPace::default() }
+    pub(super) fn new(connections: Arc<Connections>, key: String, guarantees: Guarantees) -> Self {
+        Self { connections, key, guarantees, pace: ReadPace::default() }
     }
 }
 
@@ -111,7 +111,7 @@ impl Tape for RedisTape {
 
     fn properties(&self) -> TapeProperties {
         TapeProperties {
-            guarantees: Guarantees::new("redis", self.survives),
+            guarantees: self.guarantees,
             record_bytes_max: RECORD_BYTES_MAX,
             // The server blocks while it syncs, so a second write in flight could not share the sync.
             writes_in_flight_max: 1,

@@ -6,6 +6,7 @@
 use std::fmt;
 
 use catga_core::{AlikeVariants, Fault};
+use catga_journal::Survives;
 
 /// Why a node could not start: all errors, not only the first one.
 #[derive(Clone)]
@@ -103,16 +104,6 @@ pub enum StartFault {
         /// Why the table could not be opened.
         reason: String,
     },
-    /// A projection or a table would be replaced by a less complete one, or would keep what other code has folded.
-    #[error("the {kind} `{name}` {reason}")]
-    ReadModel {
-        /// `projection` or `table`.
-        kind: &'static str,
-        /// Its name.
-        name: &'static str,
-        /// What would be lost, and how to go on.
-        reason: String,
-    },
     /// An outbox or an inbox is configured wrongly.
     #[error("the bridge `{name}` is invalid: {reason}")]
     Bridge {
@@ -157,6 +148,21 @@ pub enum StartFault {
         option: &'static str,
         /// Why it is required.
         why: String,
+    },
+    /// The journal may lose acknowledged commands, and neither the program nor a setting accepts that.
+    #[error(
+        "the journal ({log}) may lose acknowledged commands: they survive `{survives}`, and `{required}` is required; \
+         {remedy}, or accept such a loss with DURABILITY_MIN={survives}"
+    )]
+    Durability {
+        /// The kind of the journal, such as `redis`.
+        log: &'static str,
+        /// What its commits survive.
+        survives: Survives,
+        /// What they must survive.
+        required: Survives,
+        /// What to change.
+        remedy: &'static str,
     },
     /// The journal could not be opened.
     #[error("the journal could not be opened: {0}")]

@@ -35,6 +35,7 @@ use catga_core::{
     Contract, Identity, IndexName, Layer, NodeName, PersonCipher, Service, Stack, Subscriber,
     TableBackend,
 };
+use catga_journal::Survives;
 use catga_host::{Host, StopSignals};
 
 pub use self::any_backend::AnyBackend;
@@ -105,6 +106,7 @@ struct Options {
     person_cipher: Option<Arc<dyn PersonCipher>>,
     person_ids_are_global: bool,
     saga_id_salt: Option<u64>,
+    durability_min: Option<Survives>,
     schedules: Vec<Schedule>,
     /// Applies the configuration at the start; `None` if the program has no configuration.
     config_override: Option<ConfigOverride>,
@@ -267,6 +269,16 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         self
     }
 
+    /// Sets what a commit must survive (`node.durability_min`). The node does not serve on a journal that offers less.
+    ///
+    /// The default is [`Survives::PowerLoss`]. In a debug build that cargo has started, such as a test, it is
+    /// [`Survives::Nothing`].
+    #[must_use]
+    pub fn durability_min(mut self, survives: Survives) -> Self {
+        self.options.durability_min = Some(survives);
+        self
+    }
+
     /// Adds an edge layer, which runs once per call on the node that was called.
     pub fn edge<L: Layer>(mut self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
         self.note_layer::<L>();
@@ -325,9 +337,10 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex), so that the node notices if a release renames it.
     ///
-    /// A new index is refused while the journal has one of the same sort (unique or blind) that the node does not
-    /// declare. The new index may be the old one under another name, and it would start out empty. So keep the
-    /// declaration of an index that the program no longer uses.
+    /// If the journal has an index that the node does not declare, the node reports the finding `index-undeclared`.
+    /// While that finding lasts, the first use of a new index of the same sort (unique or blind) fails with a fault.
+    /// The new index may be the old one under another name, and it would start out empty. Using an undeclared index
+    /// also fails, unless the node declares no index at all.
     ///
     /// ```
     /// # use catga::prelude::*;

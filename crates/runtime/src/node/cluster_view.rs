@@ -41,7 +41,7 @@ impl ClusterView {
             state,
             members,
             is_changing: peers.is_some_and(|peers| peers.is_changing()),
-            guarantees: journal.guarantees(),
+            guarantees: self.node.0.program.durability.guarantees(&**journal),
             engine: journal.engine(),
             sessions: journal.nodes().into_iter().map(NodeName::new).collect(),
             certificate: peers.and_then(|peers| peers.certificate()),

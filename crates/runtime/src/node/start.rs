@@ -26,6 +26,7 @@ use catga_host::{BoxFuture, Host, Task};
 
 use self::resume::Resumed;
 use super::builder::assembly::Assembly;
+use super::durability::Durability;
 use crate::maintenance::backups::BackupSchedule;
 use crate::{Limits, Node, Parts, StartError, StartFault};
 
@@ -36,6 +37,9 @@ pub(super) struct Starting {
     pub(super) limits: Limits,
     /// True if an operator has set CATGA_HOLD_JOBS, so that no job may begin an attempt in this process.
     pub(super) is_held: bool,
+    /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
+    pub(super) is_service: bool,
+    pub(super) durability: Durability,
     /// The salt for the ids of sagas, if the builder has chosen one.
     pub(super) saga_id_salt: Option<u64>,
     pub(super) backups: Option<BackupSchedule>,
@@ -63,6 +67,10 @@ impl Starting {
 
     /// The stages before the launch. No handler, subscriber or job runs in them.
     async fn prepare(&mut self) -> Result<Resumed, StartError> {
+        let journal = &*self.parts.journal;
+        if self.is_service || journal.guarantees().log != "memory" {
+            self.durability.check(journal).map_err(|fault| StartError::new(vec![fault]))?;
+        }
         let commands = self.open().await?;
         let restored = self.restore(&commands).await?;
         self.resume(commands, restored).await

@@ -12,6 +12,7 @@ mod backup;
 mod bucket;
 mod crashes;
 mod disk;
+mod durability;
 mod empty_start;
 mod enrolment;
 mod http;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use catga::status::Survives;
 use catga::prelude::*;
 use catga::{Cluster, DataDir, Environment, Limits, Mongo, Nats, Postgres, Redis, Servers};
 
@@ -75,7 +76,9 @@ pub async fn serve_node(backend: Backend, trial: Trial, segment_bytes: u64) -> c
     let node = match servers {
         None => builder.cluster(Cluster::from_env()?.data_dir(data)).start().await?,
         Some(servers) => {
-            let servers = servers.cut_log().retained_bytes(RETAINED_BYTES);
+            let servers = servers.app("catga").cut_log().retained_bytes(RETAINED_BYTES);
+            // Servers that lose their last records are among the faults.
+            let builder = builder.durability_min(Survives::Nothing);
             builder.servers(servers).data_dir(data).start().await?
         }
     };

@@ -109,7 +109,6 @@ fn golden() -> Vec<PathBuf> {
         "paused-sagas",
         "pauses",
         "postponed-saga",
-        "rebuilt-table",
         "receipts",
         "rejection-codes",
         "renamed-subscribers",

@@ -4,7 +4,6 @@ mod backups;
 mod by_hand;
 mod members;
 mod pace;
-mod rebuilt_tables;
 mod tables;
 
 use std::sync::Arc;

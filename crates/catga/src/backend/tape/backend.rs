@@ -29,6 +29,11 @@ impl Backend for Servers {
             );
             faults.push(StartFault::Missing { option: "credentials", why });
         }
+        if self.needs_name() {
+            let why = "programs without a name would share one journal on these servers: set Catga__App, or call \
+                       `.app(…)`. A journal that was begun without a name is called `catga`";
+            faults.push(StartFault::Missing { option: "app", why: why.to_owned() });
+        }
         self.check_tls(faults);
         if let Some(data) = &self.data {
             data.check(faults);

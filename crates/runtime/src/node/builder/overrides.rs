@@ -13,6 +13,7 @@ use super::assembly::Assembly;
 use super::{AnyBackend, Builder, UntypedBuilder};
 use crate::base::limits::add_origins;
 use crate::maintenance::backups::BackupSchedule;
+use crate::node::durability::Durability;
 use crate::{Backend, FindingCode, StartFault};
 
 /// The settings that a configuration can override before a node starts.
@@ -82,6 +83,11 @@ impl UntypedBuilder {
             if let Err(error) = settings.journal.saga_id_salt.assign(&mut options.saga_id_salt) {
                 faults.push(StartFault::from(error));
             }
+        }
+
+        match Durability::chosen(options.durability_min, settings.as_deref()) {
+            Ok(chosen) => options.durability_min = chosen,
+            Err(fault) => faults.push(fault),
         }
 
         let mut builder = Self { options, backend, steps };

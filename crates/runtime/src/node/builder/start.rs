@@ -17,6 +17,7 @@ use crate::base::limits::check_limits;
 use crate::base::supervisor::is_hold_requested;
 use crate::leases::singleton::Singleton;
 use crate::maintenance::rehearsal::rehearse;
+use crate::node::durability::Durability;
 use crate::node::start::{Starting, journal_fault};
 use crate::sagas::operators::incident::IncidentRun;
 use crate::sagas::replay_run;
@@ -174,6 +175,9 @@ impl UntypedBuilder {
             step(&mut assembly);
         }
 
+        let is_service =
+            assembly.settings.is_some() || !options.inboxes.is_empty() || !options.exports.is_empty();
+
         // Inboxes, exports, schedules and contracts refer to handlers, so they are checked after all steps.
         for inbox in options.inboxes {
             assembly.add_inbox(inbox);
@@ -211,12 +215,15 @@ impl UntypedBuilder {
         // Some backends are always balanced (followers run handlers too), whatever the program has chosen.
         parts.is_balanced |= options.is_balanced;
 
+        let durability = Durability::new(options.durability_min, &*host, parts.data_dir.as_deref());
         let Options { limits, saga_id_salt, backups, .. } = options;
         Ok(Starting {
             name,
             host,
             limits,
             is_held,
+            is_service,
+            durability,
             saga_id_salt,
             backups,
             assembly,

@@ -20,6 +20,7 @@ use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
 use crate::maintenance::upgrades::single_node_upgrade::SingleNodeUpgrade;
 use crate::node::builder::assembly::Assembly;
 use crate::node::causation::history_readers;
+use crate::node::durability::Durability;
 use crate::node::jobs::Jobs;
 use crate::node::metrics::Gauges;
 use crate::node::peer_requests::PeerRequestHandler;
@@ -43,6 +44,7 @@ impl Assembly {
         view_copies: Arc<ViewCopies>,
         mut tasks: Vec<Task>,
         listener: Option<Arc<dyn OpenListener>>,
+        durability: Durability,
     ) -> Node {
         let context = commands.node.clone();
         let metrics = self.connect(&commands, now);
@@ -82,6 +84,7 @@ impl Assembly {
                 outlines: self.outlines,
                 settings: self.settings,
                 has_layers: self.has_layers,
+                durability,
             },
             subscriptions: self.subscriptions,
             leases,

@@ -16,7 +16,7 @@ use crate::{Node, StartError, applications};
 
 impl Starting {
     pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
-        let Self { host, is_held, backups, mut assembly, parts, tasks, .. } = self;
+        let Self { host, is_held, durability, backups, mut assembly, parts, tasks, .. } = self;
         let Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing } =
             resumed;
         let shard = assembly.shard.take();
@@ -28,7 +28,7 @@ impl Starting {
         });
 
         // From here on, views are folded, subscribers run, and the commands of peers are handled.
-        let node = assembly.into_node(now, commands, view_copies, tasks, parts.listener);
+        let node = assembly.into_node(now, commands, view_copies, tasks, parts.listener, durability);
         *node.0.jobs.scheduler.last_reading.lock() = last_reading;
         if let Some(dir) = parts.data_dir {
             let _ = node.0.data_dir.set(dir);
