@@ -1,8 +1,8 @@
 use std::path::Path;
 
-use catga::status::Survives;
 use catga::backend::Backend;
 use catga::prelude::*;
+use catga::status::Survives;
 use catga::{Builder, Layer, StartError};
 
 use super::book::OrderBook;

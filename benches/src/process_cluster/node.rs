@@ -97,7 +97,8 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     let node = match args.ports.len() {
         #[cfg(feature = "backends")]
         _ if let Some(servers) = args.backend.servers() => {
-            let builder = catga::OnServers::servers(builder, servers.app("catga")).name(args.name());
+            let builder =
+                catga::OnServers::servers(builder, servers.app("catga")).name(args.name());
             // The benchmarks say which servers do not sync.
             let builder = builder.durability_min(catga::status::Survives::Nothing);
             runtime.block_on(builder.data_dir(&*args.dir).start())

@@ -6,8 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use catga::status::Survives;
 use catga::host::{Host, TokioHost};
+use catga::status::Survives;
 use catga::{Catga, Nats, OnServers};
 use harness::connection::Connection;
 use harness::{Figures, Measurement, Options, Row, take_turns};

@@ -59,7 +59,10 @@ fn a_misspelled_variable_of_a_setting_is_an_error_unless_the_program_owns_it() {
         assert!(found[0].contains(&format!("name it {meant}.")), "{found:?}");
         assert!(!found[0].contains("hunter2"), "{found:?}");
         assert!(misspelled.own_variables([name]).load().is_ok(), "{name}");
-        assert!(misspellings(&loader("", &[(name, "hunter2"), (meant, "5s")])).is_empty(), "{name}");
+        assert!(
+            misspellings(&loader("", &[(name, "hunter2"), (meant, "5s")])).is_empty(),
+            "{name}"
+        );
     }
     let of_others = [("CATGA_PORT", "tcp://10.0.0.1:80"), ("CLUSTER_IP", "a"), ("NATS_URL", "a")];
     assert!(loader("", &of_others).load().is_ok());

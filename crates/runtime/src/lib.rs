@@ -75,8 +75,6 @@ pub use leases::{Lease, LeaseStatus};
 pub use maintenance::database_checkpoint::port::{CheckpointDatabase, DatabaseCheckpoint};
 pub use maintenance::rehearsal::Rehearsal;
 pub use maintenance::tenants::{ClearedTenant, TenantStreams, Tenants};
-#[doc(hidden)]
-pub use node::durability::is_development;
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
 pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};
@@ -86,6 +84,8 @@ pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
 pub use node::causation::{Actor, JobSender, Trail, Trails};
 pub use node::cluster_changes::ClusterChanges;
 pub use node::cluster_view::ClusterView;
+#[doc(hidden)]
+pub use node::durability::is_development;
 pub use node::health::Health;
 #[doc(hidden)]
 pub use node::inventory::{DeclaredEvent, DeclaredRequest, Inventory};

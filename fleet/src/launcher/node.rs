@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga::status::Survives;
 use catga::backend::{Backend, Memory, Parts};
 use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
 use catga::prelude::*;
+use catga::status::Survives;
 use catga::{DataDir, NodeName, Servers};
 
 use super::members::Member;

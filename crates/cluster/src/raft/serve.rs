@@ -124,7 +124,9 @@ impl RaftRequestContext {
     async fn append(&self, from: NodeId, topic: Topic, request: Bytes) -> Result<Bytes, String> {
         let mut request = wire::decode_append(request)?;
         check_sender(from, &request.vote)?;
-        if let Err(fault) = lost_entries::check_leader(&self.raft, self.storage.committed(), &request) {
+        if let Err(fault) =
+            lost_entries::check_leader(&self.raft, self.storage.committed(), &request)
+        {
             let why = fault.to_string();
             self.rejected.send_replace(Some(fault));
             return Err(why);

@@ -14,9 +14,8 @@ use tokio::sync::oneshot;
 
 use super::stagger;
 use crate::{
-    LogId,
-    DataDir, LogStorage, PeerTransport, RaftLog, SnapshotFiles, StorageContext, StorageOptions,
-    Store,
+    DataDir, LogId, LogStorage, PeerTransport, RaftLog, SnapshotFiles, StorageContext,
+    StorageOptions, Store,
 };
 
 /// The storage options of a node.

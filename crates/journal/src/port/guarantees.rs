@@ -44,7 +44,8 @@ pub enum Survives {
 impl Survives {
     /// The level that is displayed as `name`, in any case.
     pub fn named(name: &str) -> Option<Self> {
-        let all = [Self::Nothing, Self::ProcessEnd, Self::Minority, Self::PowerLoss, Self::Failover];
+        let all =
+            [Self::Nothing, Self::ProcessEnd, Self::Minority, Self::PowerLoss, Self::Failover];
         all.into_iter().find(|level| level.to_string().eq_ignore_ascii_case(name))
     }
 }

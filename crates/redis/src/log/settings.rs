@@ -44,12 +44,17 @@ impl Settings {
                 (Survives::Nothing, "run Redis with `appendonly yes` and `appendfsync always`")
             }
             Some("always") if !skips_syncs => return Guarantees::new("redis", Survives::PowerLoss),
-            Some("always") => (Survives::ProcessEnd, "run Redis with `no-appendfsync-on-rewrite no`"),
+            Some("always") => {
+                (Survives::ProcessEnd, "run Redis with `no-appendfsync-on-rewrite no`")
+            }
             Some("no") => (Survives::ProcessEnd, "run Redis with `appendfsync always`"),
             // During a sync, Redis may acknowledge a write up to 2 s before writing it (`flushAppendOnlyFile` in
             // aof.c).
             Some(_) => (Survives::Nothing, "run Redis with `appendfsync always`"),
-            None => (Survives::Nothing, "let Redis answer CONFIG GET, which must show `appendfsync always`"),
+            None => (
+                Survives::Nothing,
+                "let Redis answer CONFIG GET, which must show `appendfsync always`",
+            ),
         };
         Guarantees::weak("redis", survives, remedy)
     }

@@ -35,8 +35,8 @@ use catga_core::{
     Contract, Identity, IndexName, Layer, NodeName, PersonCipher, Service, Stack, Subscriber,
     TableBackend,
 };
-use catga_journal::Survives;
 use catga_host::{Host, StopSignals};
+use catga_journal::Survives;
 
 pub use self::any_backend::AnyBackend;
 use self::assembly::{Assembly, MakeService};

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use catga::status::Survives;
 use catga::prelude::*;
+use catga::status::Survives;
 use catga::{Cluster, DataDir, Environment, Limits, Mongo, Nats, Postgres, Redis, Servers};
 
 use super::soak::heap::Heap;

@@ -18,7 +18,9 @@ use openraft::storage::IOFlushed;
 use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
-use super::records::{HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_state_into, encode_vote};
+use super::records::{
+    HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_state_into, encode_vote,
+};
 use super::zeros::ZerosAhead;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
 use crate::{LogId, TypeConfig, Vote};

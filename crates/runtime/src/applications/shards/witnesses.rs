@@ -51,7 +51,8 @@ impl Witnesses {
     }
 
     fn are_all_awaited(&self) -> bool {
-        !self.links.is_empty() && self.shards().all(|shard| shard.is_awaited.load(Ordering::Acquire))
+        !self.links.is_empty()
+            && self.shards().all(|shard| shard.is_awaited.load(Ordering::Acquire))
     }
 
     fn has_objection(&self) -> bool {

@@ -14,10 +14,10 @@ use catga_core::{
 use super::Builder;
 use super::applications::dispatch_to;
 use super::assembly::Assembly;
-use crate::applications::shards::witnesses::Witnesses;
 use crate::applications::shards::identity::NEXT_ASKED;
 use crate::applications::shards::people::ShardPeople;
 use crate::applications::shards::rule::Rule;
+use crate::applications::shards::witnesses::Witnesses;
 use crate::applications::shards::{OwnShard, ShardDispatch, saga_search};
 use crate::applications::{ImportOptions, is_command};
 use crate::base::late::Late;

@@ -175,8 +175,9 @@ impl UntypedBuilder {
             step(&mut assembly);
         }
 
-        let is_service =
-            assembly.settings.is_some() || !options.inboxes.is_empty() || !options.exports.is_empty();
+        let is_service = assembly.settings.is_some()
+            || !options.inboxes.is_empty()
+            || !options.exports.is_empty();
 
         // Inboxes, exports, schedules and contracts refer to handlers, so they are checked after all steps.
         for inbox in options.inboxes {

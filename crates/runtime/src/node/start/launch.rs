@@ -28,7 +28,8 @@ impl Starting {
         });
 
         // From here on, views are folded, subscribers run, and the commands of peers are handled.
-        let node = assembly.into_node(now, commands, view_copies, tasks, parts.listener, durability);
+        let node =
+            assembly.into_node(now, commands, view_copies, tasks, parts.listener, durability);
         *node.0.jobs.scheduler.last_reading.lock() = last_reading;
         if let Some(dir) = parts.data_dir {
             let _ = node.0.data_dir.set(dir);

@@ -32,7 +32,8 @@ async fn jetstream_with_its_defaults_is_refused() {
 async fn redis_with_its_defaults_is_refused() {
     let nats = catga_servers::Nats::start("").expect("NATS");
     let on = |redis: &catga_servers::Redis| Nats::new(nats.url()).journal(Redis::new(redis.url()));
-    let syncing = catga_servers::Redis::start(&["appendonly yes", "appendfsync always"]).expect("Redis");
+    let syncing =
+        catga_servers::Redis::start(&["appendonly yes", "appendfsync always"]).expect("Redis");
     assert_eq!(start(on(&syncing), None).await, Ok(()));
 
     let lazy = catga_servers::Redis::start(&["appendonly no"]).expect("Redis");

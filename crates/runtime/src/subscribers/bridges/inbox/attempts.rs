@@ -122,7 +122,15 @@ impl<'a> Arrival<'a> {
     /// The arrival of a message that has no partition, no writes and no limit.
     pub(super) fn new(work: &'a Work, name: String) -> Self {
         let writes = Writes::default();
-        Self { work, name, partition: None, writes, is_looping: false, is_nearly_dropped: false, limit: None }
+        Self {
+            work,
+            name,
+            partition: None,
+            writes,
+            is_looping: false,
+            is_nearly_dropped: false,
+            limit: None,
+        }
     }
 
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps

@@ -70,7 +70,8 @@ impl Intake<'_> {
             }
             let mut arrival = Arrival::new(work, name);
             arrival.is_looping = unacknowledged.effects >= EFFECTS_MAX;
-            let deliveries = message.header("x-delivery-count").and_then(|count| count.parse().ok());
+            let deliveries =
+                message.header("x-delivery-count").and_then(|count| count.parse().ok());
             arrival.is_nearly_dropped = deliveries >= Some(DELIVERIES_MAX);
             if let MessageOutcome::Recorded(_) = self.take(&message, arrival).await? {
                 unacknowledged.effects = unacknowledged.effects.saturating_add(1);
