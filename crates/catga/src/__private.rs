@@ -1,8 +1,8 @@
 //! The undocumented items that generated code needs. They may change in any release.
 
 pub use catga_core::{
-    Checkpointed, DebugDigest, DebugOf, DeclaredContract, EqualityOf, IndexCheck, IndexMethod,
-    Indexing, KeyKind, KindOf, Loss, NotAKey, NotDebug, NotPartialEq, RequestVisitor,
-    ReturnedError, StoredState, Streaming, check_command_shapes, check_folded_names, check_shapes,
-    count_names, join_names,
+    AggregateLink, Checkpointed, DebugDigest, DebugOf, DeclaredContract, EqualityOf, EventLink,
+    IndexCheck, IndexMethod, Indexing, KeyKind, KindOf, Loss, NotAKey, NotDebug, NotPartialEq,
+    RequestVisitor, ReturnedError, Schema, StoredState, Streaming, check_command_shapes,
+    check_folded_names, check_shapes, count_names, inventory, join_names,
 };

@@ -20,6 +20,7 @@ mod position;
 mod retry;
 #[doc(hidden)]
 pub mod secret_fields;
+mod shape;
 mod stream;
 
 mod aggregate;
@@ -84,6 +85,8 @@ pub use index::{
     StoredState, TEXT_BYTES_MAX, text_prefix,
 };
 pub use index::{Index, IndexKey, IndexRange, IndexValues, Integer, Text};
+#[doc(hidden)]
+pub use inventory;
 pub use message::{
     Command, CommandKind, EncodedCommand, Event, FieldFaults, Kind, MadeOf, Message, Past, Query,
     QueryKind, ReadLevel, ReadPast, Request, StreamEvent, check_command_shapes, check_folded_names,
@@ -106,6 +109,11 @@ pub use service::{
     Call, Class, Contract, ContractList, DeclaredContract, Delivery, Each, Identity, Layer, Offers,
     OnFailure, Registrar, RequestVisitor, Service, Settled, Stack, StartFrom, Subscriber,
     SubscriberError,
+};
+#[doc(hidden)]
+pub use shape::{
+    AggregateLink, Difference, DifferenceKind, EventLink, LinkedAggregate, Schema, Shape,
+    linked_aggregates, linked_events,
 };
 #[doc(hidden)]
 pub use stream::{KeyKind, KindOf, NotAKey, key_text};

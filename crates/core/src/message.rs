@@ -11,7 +11,7 @@ pub use self::past::{
     MadeOf, Past, ReadPast, check_command_shapes, check_folded_names, check_shapes, count_names,
     join_names, next_past,
 };
-use crate::{DomainError, Format, Stream, StreamName, StreamPlace, Tag, Wire};
+use crate::{DomainError, Format, Schema, Stream, StreamName, StreamPlace, Tag, Wire};
 
 /// A command, a query or an event.
 ///
@@ -57,6 +57,24 @@ pub trait Request: Message {
 
     /// True if a retry with another `Password` may get the recorded reply. The option `public_reply` sets it.
     const HAS_PUBLIC_REPLY: bool = false;
+
+    /// The fields and variants that earlier releases have stored in this command, and that it drops on purpose, as
+    /// paths such as `lines.note`. The option `retired` sets it.
+    const RETIRED: &'static [&'static str] = &[];
+
+    /// The same for its reply. The option `retired_reply` sets it.
+    const RETIRED_REPLY: &'static [&'static str] = &[];
+
+    /// The same for its rejection. The option `retired_error` sets it.
+    const RETIRED_ERROR: &'static [&'static str] = &[];
+
+    /// The past schemas of the command, if they are known.
+    #[doc(hidden)]
+    const PAST_SCHEMAS: &'static [Schema] = &[];
+
+    /// Those of its reply.
+    #[doc(hidden)]
+    const PAST_REPLIES: &'static [Schema] = &[];
 
     /// The Rust names of the fields with an attribute of serde or of the schema, which may hide them from both.
     #[doc(hidden)]
@@ -151,6 +169,14 @@ pub trait Event: Message {
     /// readers take each event of its name, also that of another aggregate.
     const CATEGORIES: &'static [&'static str] = &[];
 
+    /// The fields and variants that earlier releases have stored in this event, and that it drops on purpose, as paths
+    /// such as `lines.note`. The option `retired` sets it.
+    const RETIRED: &'static [&'static str] = &[];
+
+    /// Its past schemas, if they are known.
+    #[doc(hidden)]
+    const PAST_SCHEMAS: &'static [Schema] = &[];
+
     /// The names of its tags, if they are known.
     #[doc(hidden)]
     const TAG_NAMES: &'static [&'static str] = &[];
@@ -183,17 +209,6 @@ pub trait Event: Message {
     fn tags(&self, tags: &mut Vec<Tag>) {
         let _ = tags;
     }
-}
-
-/// An event with a stream, which a handler can emit.
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` has no stream, so it cannot be recorded",
-    label = "an ephemeral event is neither emitted nor folded",
-    note = "publish it, or give it `#[event(stream = …, key = …)]` to record it"
-)]
-pub trait StreamEvent: Event {
-    /// The category of its stream, usually the aggregate that folds it.
-    type Stream: Stream;
 
     /// The name and the kind of each field of its key; empty if they are not known.
     #[doc(hidden)]
@@ -206,4 +221,15 @@ pub trait StreamEvent: Event {
     fn tag_fields() -> Vec<(&'static str, crate::KeyKind)> {
         Vec::new()
     }
+}
+
+/// An event with a stream, which a handler can emit.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has no stream, so it cannot be recorded",
+    label = "an ephemeral event is neither emitted nor folded",
+    note = "publish it, or give it `#[event(stream = …, key = …)]` to record it"
+)]
+pub trait StreamEvent: Event {
+    /// The category of its stream, usually the aggregate that folds it.
+    type Stream: Stream;
 }

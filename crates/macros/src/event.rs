@@ -8,11 +8,11 @@ use syn::spanned::Spanned;
 use syn::{Data, DeriveInput, Index, Member, Type};
 
 use self::options::{EventOptions, KNOWN, Key};
-use crate::past::check_past;
+use crate::past::{check_past, schemas_constant};
 use crate::skipped::check_skipped;
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
-use crate::syntax::options::Options;
+use crate::syntax::options::{Options, paths_constant};
 use crate::syntax::spans::located;
 
 /// The largest tuple that implements `StreamKey`.
@@ -44,6 +44,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     // `past` on an ephemeral event was reported already.
     let schemas = if is_ephemeral { &[] } else { &*options.past };
     let past = past_of(&root, schemas);
+    let past_schemas = schemas_constant(&root, quote!(PAST_SCHEMAS), schemas);
+    let retired = paths_constant(quote!(RETIRED), &options.retired);
     let check = check_past(&root, "check_shapes", ident, schemas);
     let message = options.message.implementation(&root, ident);
     let key = options.key.iter().flat_map(Key::fields).cloned();
@@ -55,9 +57,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             #[automatically_derived]
             impl #root::StreamEvent for #ident {
                 type Stream = #stream;
-                #key_fields
-                #tag_fields
             }
+            #root::__private::inventory::submit!(#root::__private::EventLink::of::<#ident>());
         }
     });
     let place = options.stream.as_ref().map(|stream| {
@@ -84,6 +85,10 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             }
             #place
             #tags
+            #key_fields
+            #tag_fields
+            #retired
+            #past_schemas
         }
         #stream_event
         #check
@@ -279,10 +284,6 @@ mod tests {
                 fn tags(&self, tags: &mut ::std::vec::Vec<::catga::Tag>) {
                     tags.push(::catga::Tag::new("customer_id", &self.customer_id));
                 }
-            }
-            #[automatically_derived]
-            impl ::catga::StreamEvent for OrderCreated {
-                type Stream = Order;
                 fn key_fields() -> ::std::vec::Vec<(&'static str, ::catga::__private::KeyKind)> {
                     use ::catga::__private::NotAKey as _;
                     ::std::vec![
@@ -295,6 +296,13 @@ mod tests {
                     ::std::vec![("customer_id", ::catga::__private::KindOf::<CustomerId>::get())]
                 }
             }
+            #[automatically_derived]
+            impl ::catga::StreamEvent for OrderCreated {
+                type Stream = Order;
+            }
+            ::catga::__private::inventory::submit!(
+                ::catga::__private::EventLink::of::<OrderCreated>()
+            );
         };
         assert_eq!(written.to_string(), expected.to_string());
     }

@@ -6,7 +6,7 @@ use syn::spanned::Spanned;
 use syn::{Data, DeriveInput, LitInt, LitStr, Type};
 
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, stored_name, value, version};
+use crate::syntax::options::{Options, paths, paths_constant, stored_name, value, version};
 
 pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let item: DeriveInput = match syn::parse2(input) {
@@ -16,11 +16,13 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let (mut name, mut number): (Option<LitStr>, Option<LitInt>) = (None, None);
     let mut format: Option<Type> = None;
-    let mut attribute = Options::new("past", &["name", "version", "format"]);
+    let mut retired = Vec::new();
+    let mut attribute = Options::new("past", &["name", "version", "format", "retired"]);
     attribute.read_attributes(&item.attrs, &mut errors, |option, input| {
         match option.to_string().as_str() {
             "name" => name = Some(stored_name(option, input, "name = \"order.created\"")?),
             "version" => number = Some(version(option, input)?),
+            "retired" => retired = paths(option, input)?,
             _ => format = Some(value(option, input, "format = Json")?),
         }
         Ok(())
@@ -48,6 +50,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         _ => Vec::new(),
     };
     let fields = fields.iter().map(|name| name.trim_start_matches("r#"));
+    let retired = paths_constant(quote!(RETIRED), &retired);
     quote! {
         #errors
         #[automatically_derived]
@@ -55,9 +58,21 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
             const FIELDS: &'static [&'static str] = &[#(#fields),*];
+            #retired
             type Format = #format;
         }
     }
+}
+
+/// Generates the constant `name` that lists the schemas `past`, if there are any.
+pub(crate) fn schemas_constant(
+    root: &TokenStream,
+    name: TokenStream,
+    past: &[Type],
+) -> Option<TokenStream> {
+    let schema = quote!(#root::__private::Schema);
+    (!past.is_empty())
+        .then(|| quote! { const #name: &'static [#schema] = &[#(#schema::of_past::<#past>()),*]; })
 }
 
 /// Generates a compile-time check of the past schemas by `function`.

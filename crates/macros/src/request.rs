@@ -4,13 +4,13 @@ use proc_macro2::{Ident, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::parse::ParseStream;
 use syn::spanned::Spanned;
-use syn::{Attribute, Data, DeriveInput, Type};
+use syn::{Attribute, Data, DeriveInput, LitStr, Type};
 
 use crate::message::MessageOptions;
-use crate::past::check_past;
+use crate::past::{check_past, schemas_constant};
 use crate::skipped::{check_skipped, fields_of};
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{Options, or_default, value, word};
+use crate::syntax::options::{Options, or_default, paths, paths_constant, value, word};
 
 const LEVELS: &[&str] = &["Local", "Session", "Linearizable"];
 
@@ -22,6 +22,9 @@ struct RequestOptions {
     level: Option<Ident>,
     past: Vec<Type>,
     past_replies: Vec<Type>,
+    retired: Vec<LitStr>,
+    retired_reply: Vec<LitStr>,
+    retired_error: Vec<LitStr>,
     has_public_reply: bool,
 }
 
@@ -35,6 +38,9 @@ impl RequestOptions {
             "error" => self.error = Some(value(name, input, "error = OrderError")?),
             "past" => self.past.push(value(name, input, "past = CreateOrderV1")?),
             "past_reply" => self.past_replies.push(value(name, input, "past_reply = OrderV1")?),
+            "retired" => self.retired = paths(name, input)?,
+            "retired_reply" => self.retired_reply = paths(name, input)?,
+            "retired_error" => self.retired_error = paths(name, input)?,
             "public_reply" => self.has_public_reply = true,
             _ => self.level = Some(word(name, input, LEVELS)?),
         }
@@ -52,6 +58,9 @@ pub(crate) fn command(input: TokenStream) -> TokenStream {
         "version",
         "past",
         "past_reply",
+        "retired",
+        "retired_reply",
+        "retired_error",
         "public_reply",
     ];
     expand(
@@ -118,6 +127,13 @@ fn expand(
     let annotated = annotated_fields(&item.data);
     let past = upcasters(&root, &quote!(past_command), &quote!(Self), &options.past);
     let past_reply = upcasters(&root, &quote!(past_reply), &reply, &options.past_replies);
+    let constants = [
+        paths_constant(quote!(RETIRED), &options.retired),
+        paths_constant(quote!(RETIRED_REPLY), &options.retired_reply),
+        paths_constant(quote!(RETIRED_ERROR), &options.retired_error),
+        schemas_constant(&root, quote!(PAST_SCHEMAS), &options.past),
+        schemas_constant(&root, quote!(PAST_REPLIES), &options.past_replies),
+    ];
     let checks = [&options.past, &options.past_replies]
         .map(|past| check_past(&root, "check_command_shapes", ident, past));
     quote! {
@@ -130,6 +146,7 @@ fn expand(
             type Error = #error;
             #public_reply
             #annotated
+            #(#constants)*
             #past
             #past_reply
         }

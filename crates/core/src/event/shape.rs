@@ -1,8 +1,8 @@
 use std::any::{TypeId, type_name};
 
 use crate::{
-    Aggregate, AlikeVariants, Event, EventVisitor, RecordedEvent, Reread, Stream, StreamEvent,
-    StreamName, StreamPlace, Tag, next_past,
+    Aggregate, AlikeVariants, Event, EventVisitor, KeyKind, RecordedEvent, Reread, Schema, Stream,
+    StreamEvent, StreamName, StreamPlace, Tag, next_past,
 };
 
 /// The stream and the tags of an event.
@@ -35,6 +35,13 @@ pub struct EventShape {
     pub names: &'static [&'static str],
     pub categories: &'static [&'static str],
     pub tags: &'static [&'static str],
+    pub schema: Schema,
+    /// Its past schemas, without those of a hand-written [`Event::past`].
+    pub past: &'static [Schema],
+    /// True if it has a past schema with this name and version.
+    pub has_past: fn(&str, u32) -> bool,
+    pub key_fields: fn() -> Vec<(&'static str, KeyKind)>,
+    pub tag_fields: fn() -> Vec<(&'static str, KeyKind)>,
     /// Where it would record an event of its name; none if it does not decode it.
     pub place_of: fn(&RecordedEvent) -> Option<Place>,
     /// The category and the Rust type of its stream, if an aggregate folds it.
@@ -55,6 +62,11 @@ impl EventShape {
             names: E::NAMES,
             categories: E::CATEGORIES,
             tags: E::TAG_NAMES,
+            schema: Schema::of_event::<E>(),
+            past: E::PAST_SCHEMAS,
+            has_past: |name, version| E::past(name, version).is_some(),
+            key_fields: E::key_fields,
+            tag_fields: E::tag_fields,
             place_of: |event| {
                 if !event.has_name_of::<E>() {
                     return None;
@@ -73,6 +85,21 @@ impl EventShape {
         }
     }
 
+    pub fn of_stream_event<E: StreamEvent>() -> Self {
+        let stream = Some((E::Stream::CATEGORY, type_name::<E::Stream>()));
+        Self { stream, ..Self::of::<E>() }
+    }
+
+    /// The schema that [`RecordedEvent::decode`] tries first for an event with this name and version. None if there is
+    /// none, or its upcaster is hand-written.
+    pub fn schema_for(&self, name: &str, version: u32) -> Option<Schema> {
+        let past = |version| (self.has_past)(name, version).then_some(version);
+        if let Some(version) = past(version).or_else(|| next_past(version, self.version, past)) {
+            return self.past.iter().find(|it| it.name == name && it.version == version).copied();
+        }
+        (name == self.name && version <= self.version).then_some(self.schema)
+    }
+
     pub fn folded_by<A: Aggregate>() -> Vec<Self> {
         let mut shapes = Vec::new();
         A::visit_events(&mut shapes);
@@ -82,7 +109,6 @@ impl EventShape {
 
 impl EventVisitor for Vec<EventShape> {
     fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        let stream = Some((E::Stream::CATEGORY, type_name::<E::Stream>()));
-        self.push(EventShape { stream, ..EventShape::of::<E>() });
+        self.push(EventShape::of_stream_event::<E>());
     }
 }

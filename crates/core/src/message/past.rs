@@ -41,6 +41,8 @@ pub trait Past: DeserializeOwned + 'static {
     const NAME: &'static str;
     /// The schema version.
     const VERSION: u32;
+    /// The stored fields and variants that it drops on purpose, as paths such as `lines.note`.
+    const RETIRED: &'static [&'static str] = &[];
     /// The names of its fields; empty if they are not known.
     #[doc(hidden)]
     const FIELDS: &'static [&'static str] = &[];

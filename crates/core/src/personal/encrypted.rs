@@ -11,6 +11,7 @@ use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
+use crate::shape::{Root, note_personal};
 use crate::{Fault, Format, SqlValue, ToSqlValue, Wire};
 
 impl<T: Wire, F: Format> Serialize for Personal<T, F> {
@@ -49,7 +50,7 @@ fn with_person<S: Serializer>(
     fields.end()
 }
 
-impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
+impl<'de, T: Wire, F: Format> Deserialize<'de> for Personal<T, F> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         struct Fields {
@@ -90,7 +91,10 @@ impl<'de, T, F> Deserialize<'de> for Personal<T, F> {
                  `catga::MessagePack::decode`, or let their inbox `trust_personal`",
             ));
         }
-        deserializer.deserialize_any(Read(PhantomData)).inspect(|_| decryption::note_read())
+        deserializer
+            .deserialize_any(Read(PhantomData))
+            .inspect(|_| decryption::note_read())
+            .inspect_err(|_| note_personal(Root::of::<F, T>()))
     }
 }
 

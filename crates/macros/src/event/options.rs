@@ -8,10 +8,20 @@ use syn::{DeriveInput, LitStr, Member, Token, Type, parenthesized, token};
 
 use crate::message::MessageOptions;
 use crate::syntax::errors::Errors;
-use crate::syntax::options::{stored_name, value};
+use crate::syntax::options::{paths, stored_name, value};
 
-pub(super) const KNOWN: &[&str] =
-    &["name", "stream", "key", "tag", "ephemeral", "format", "version", "past", "past_stream"];
+pub(super) const KNOWN: &[&str] = &[
+    "name",
+    "stream",
+    "key",
+    "tag",
+    "ephemeral",
+    "format",
+    "version",
+    "past",
+    "past_stream",
+    "retired",
+];
 
 #[derive(Default)]
 pub(super) struct EventOptions {
@@ -21,6 +31,7 @@ pub(super) struct EventOptions {
     pub(super) tags: Vec<Ident>,
     pub(super) past: Vec<Type>,
     pub(super) past_streams: Vec<LitStr>,
+    pub(super) retired: Vec<LitStr>,
     pub(super) ephemeral: Option<Span>,
 }
 
@@ -37,6 +48,7 @@ impl EventOptions {
             "past_stream" => {
                 self.past_streams.push(stored_name(name, input, "past_stream = \"cart\"")?)
             }
+            "retired" => self.retired = paths(name, input)?,
             _ => self.ephemeral = Some(name.span()),
         }
         Ok(())

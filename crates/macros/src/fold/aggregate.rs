@@ -143,6 +143,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
 
             #visits
         }
+        #root::__private::inventory::submit!(#root::__private::AggregateLink::of::<#state>());
     }
 }
 
@@ -296,6 +297,7 @@ mod tests {
                     visitor.visit::<OrderCreated>(::catga::plumbing::StreamPlace::Any);
                 }
             }
+            ::catga::__private::inventory::submit!(::catga::__private::AggregateLink::of::<Order>());
         };
         let plain = |tokens: TokenStream| tokens.to_string().replace(['{', '}', ' ', ','], "");
         assert_eq!(plain(written), plain(expected));

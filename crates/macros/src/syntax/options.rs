@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 use syn::ext::IdentExt;
 use syn::parse::{Parse, ParseStream, Parser};
 use syn::punctuated::Punctuated;
-use syn::{Attribute, LitInt, LitStr, Meta, Path, Token, parenthesized, token};
+use syn::{Attribute, LitInt, LitStr, Meta, Path, Token, bracketed, parenthesized, token};
 
 use crate::syntax::errors::Errors;
 use crate::syntax::names::{did_you_mean, listed};
@@ -168,6 +168,27 @@ pub(crate) fn stored_name(name: &Ident, input: ParseStream, like: &str) -> syn::
         return Err(syn::Error::new(text.span(), message));
     }
     Ok(text)
+}
+
+/// Parses `= ["bonus", "lines.note"]`, the paths of stored fields and variants.
+pub(crate) fn paths(name: &Ident, input: ParseStream) -> syn::Result<Vec<LitStr>> {
+    struct Paths(Punctuated<LitStr, Token![,]>);
+
+    impl Parse for Paths {
+        fn parse(input: ParseStream) -> syn::Result<Self> {
+            let paths;
+            bracketed!(paths in input);
+            Punctuated::parse_terminated(&paths).map(Self)
+        }
+    }
+
+    let Paths(paths) = value(name, input, &format!("{name} = [\"bonus\", \"lines.note\"]"))?;
+    Ok(paths.into_iter().collect())
+}
+
+/// Generates the constant `name` with `paths`, if there are any.
+pub(crate) fn paths_constant(name: TokenStream, paths: &[LitStr]) -> Option<TokenStream> {
+    (!paths.is_empty()).then(|| quote! { const #name: &'static [&'static str] = &[#(#paths),*]; })
 }
 
 /// Parses `= 1`, a version.
