@@ -30,7 +30,7 @@ pub use self::step::{NextAll, Step, Waits};
 #[doc(hidden)]
 pub use crate::fault::quote::QUOTE;
 use crate::{
-    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, StreamEvent, StreamKey,
+    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, Shape, StreamEvent, StreamKey,
     StreamName, Timestamp, Wire,
 };
 
@@ -85,6 +85,7 @@ impl<F: Format> Saga<F> {
             ExternalCall::new(move || Box::pin(StepResult::attempt_with_fault::<F, T, E>(call())));
         let mut request = StepRequest::new(Action::Call, "run", 0);
         request.reread = Some(Reread::of::<F, T>);
+        request.unread = Some(|reply| Shape::of::<F, T>().unread::<F>(reply, &[]));
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)
     }
 

@@ -6,6 +6,9 @@ use crate::{
     StreamName, Timestamp, payload_hash,
 };
 
+/// [`Shape::unread`](crate::Shape::unread) for one type.
+type FindUnread = fn(&[u8]) -> Option<String>;
+
 /// [`Reread::of`] for one type.
 type Reader = fn(&[u8]) -> Result<Reread, String>;
 
@@ -39,6 +42,9 @@ pub struct StepRequest {
     /// Reads the reply of a call.
     #[doc(hidden)]
     pub reread: Option<Reader>,
+    /// Finds a value in the recorded reply of a call that the reply's type would drop.
+    #[doc(hidden)]
+    pub unread: Option<FindUnread>,
 }
 
 /// What a step does.
@@ -92,6 +98,7 @@ impl StepRequest {
             is_added: false,
             may_miss_events: false,
             reread: None,
+            unread: None,
         }
     }
 
