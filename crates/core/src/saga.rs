@@ -30,8 +30,8 @@ pub use self::step::{NextAll, Step, Waits};
 #[doc(hidden)]
 pub use crate::fault::quote::QUOTE;
 use crate::{
-    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, Shape, StreamEvent, StreamKey,
-    StreamName, Timestamp, Wire,
+    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, Shape, StreamEvent,
+    StreamKey, StreamName, Timestamp, Wire,
 };
 
 /// The category of the streams of sagas.
