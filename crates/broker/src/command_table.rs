@@ -25,7 +25,7 @@ pub const POSTGRES_COMMANDS_SQL: &str = include_str!("command_table/postgres.sql
 /// 2. *Restores.* A restored journal first gets the acknowledged rows that its backup lacks.
 /// 3. *Waiting rows.* A row that the consumer [cannot read](Consumer::versions) is not delivered, and neither are the
 ///    later rows of its key. They hold up no other row. A table may ignore this rule: such a row is then a dead letter.
-/// 4. *Lost commits.* If the database also has the journal, and is restored under a consumer, its rows end with an
+/// 4. *Lost commits.* If the database is restored under a consumer, its rows end with an
 ///    error before any row of the restored database.
 /// 5. *Options.* A row with [options](RowOptions) is delivered only to a consumer that
 ///    [takes them](Consumer::takes_options).
@@ -68,14 +68,27 @@ pub trait CommandTable: Send + Sync {
         Box::pin(async { Ok(false) })
     }
 
-    /// Identifies the last time at which the database had lost records of the consumer's journal, so that a node wrote
-    /// them back. It is empty if that has never happened, and none if the journal is not in this database.
-    fn last_write_back<'a>(
+    /// Reads what shows whether the database has gone back. `receipt` is that of an [acknowledgement](Acknowledge) of
+    /// `consumer`, or zero.
+    fn history<'a>(
         &'a self,
         _consumer: &'a Consumer,
-    ) -> BoxFuture<'a, Result<Option<String>, Unavailable>> {
-        Box::pin(async { Ok(None) })
+        _receipt: u64,
+    ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
+        Box::pin(async { Ok(TableHistory::default()) })
     }
+}
+
+/// What shows whether the database of a [`CommandTable`] has gone back.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TableHistory {
+    /// Differs in a restored dump and in a copy, and stays the same through a restart or a failover.
+    pub identity: String,
+    /// Identifies the last time at which the database had lost records of the consumer's journal, so that a node wrote
+    /// them back. Empty if that has never happened, or the journal is elsewhere.
+    pub write_back: String,
+    /// True if the database has lost the acknowledgement with the given receipt.
+    pub lacks_receipt: bool,
 }
 
 /// An inbox that takes the rows of a [`CommandTable`].
@@ -119,8 +132,9 @@ pub struct WaitingRows {
 /// The rows of a [`Consumer`].
 pub type CommandRows = BoxStream<'static, Result<CommandRow, Unavailable>>;
 
-/// Acknowledges a row that the journal has recorded at this offset or before.
-pub type Acknowledge = Box<dyn FnOnce(u64) -> BoxFuture<'static, Result<(), Unavailable>> + Send>;
+/// Acknowledges a row that the journal has recorded at this offset or before. Returns a *receipt*, a number that grows
+/// with later acknowledgements.
+pub type Acknowledge = Box<dyn FnOnce(u64) -> BoxFuture<'static, Result<u64, Unavailable>> + Send>;
 
 /// A row of a [`CommandTable`].
 pub struct CommandRow {

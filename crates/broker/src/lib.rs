@@ -25,7 +25,7 @@ pub mod conformance;
 pub use binding::Binding;
 pub use command_table::{
     Acknowledge, CommandRow, CommandRows, CommandTable, Consumer, POSTGRES_COMMANDS_SQL,
-    RowOptions, TableBacklog, WaitingRows,
+    RowOptions, TableBacklog, TableHistory, WaitingRows,
 };
 pub use destination::{Destination, Publisher};
 pub use error::{Divergence, PublishError, Unavailable};

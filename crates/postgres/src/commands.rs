@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use catga_broker::{
     CommandRow, CommandRows, CommandTable, Consumer, Deliveries, Delivery, Queue, Source,
-    TableBacklog, Unavailable, WaitingRows,
+    TableBacklog, TableHistory, Unavailable, WaitingRows,
 };
 use catga_host::BoxFuture;
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{StreamExt, TryFutureExt, TryStreamExt};
 
 use self::poller::Poller;
 pub use self::sent::SentRow;
@@ -100,11 +100,12 @@ impl CommandTable for PostgresCommands {
         Box::pin(async move { Table::connect(self, consumer).await?.has_row(key).await })
     }
 
-    fn last_write_back<'a>(
+    fn history<'a>(
         &'a self,
         consumer: &'a Consumer,
-    ) -> BoxFuture<'a, Result<Option<String>, Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.last_write_back().await })
+        receipt: u64,
+    ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
+        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt).await })
     }
 }
 
@@ -115,8 +116,10 @@ impl Queue for PostgresCommands {
 
     /// Consumes as an inbox with the empty name, and without a journal.
     fn consume(&self) -> BoxFuture<'_, Result<Deliveries, Unavailable>> {
-        let delivery =
-            |CommandRow { message, acknowledge }| Delivery { message, acknowledge: acknowledge(0) };
+        let delivery = |CommandRow { message, acknowledge }| Delivery {
+            message,
+            acknowledge: Box::pin(acknowledge(0).map_ok(drop)),
+        };
         Box::pin(async move { Ok(self.rows(&Consumer::default()).await?.map_ok(delivery).boxed()) })
     }
 

@@ -12,6 +12,7 @@
 //! | the texts of errors | [`error_texts`], [`error_cause`], [`stored_texts`] |
 //! | health and measurements | [`findings`], [`status`], [`metrics`], [`telemetry`] |
 //! | how recent a read is | [`reads`] |
+//! | the keys that other systems get | [`key_stamps`] |
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
 //! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
@@ -28,6 +29,7 @@ pub(crate) mod followers;
 pub(crate) mod guarded_tags;
 pub(crate) mod history_cursor;
 pub(crate) mod job_error;
+pub(crate) mod key_stamps;
 pub(crate) mod late;
 pub(crate) mod lifecycle;
 pub(crate) mod limits;

@@ -102,13 +102,13 @@ impl Links {
     }
 }
 
-/// Fails if the journal was restored from a backup and no operator has run `resume` yet. Such a journal may be a test
+/// Fails if the journal has gone back and no operator has run `resume` yet. Such a journal may be a test
 /// copy of production, which must neither make nor serve calls.
 pub(crate) async fn check_resumed(scheduler: &Scheduler) -> Result<(), Fault> {
     if !scheduler.awaits_resume().await? {
         return Ok(());
     }
     let message =
-        "the journal was restored from a backup, and makes and serves no calls until `resume`";
+        "the journal or its database was restored, and it makes and serves no calls until `resume`";
     Err(Fault::new(FaultCode::DependencyUnavailable, message))
 }

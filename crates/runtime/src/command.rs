@@ -24,7 +24,7 @@
 //! | effects without a handler | [`publish`], [`direct_append`] |
 //! | commands that jobs run | [`catalog`], [`stored`], [`pause_gate`], [`command_tables`] |
 //! | clusters | [`balance`], [`peer_effects`], [`clock_check`] |
-//! | other releases, moved modules and restores | [`releases`], [`schemas`], [`handled`], [`lineage`] |
+//! | other releases, moved modules and restores | [`releases`], [`schemas`], [`handled`], [`lineage`], [`hold`] |
 //! | health and shutdown | [`part`] |
 //!
 //! This file has [`Commands`], which owns the state of all these parts on one node.
@@ -41,6 +41,7 @@ pub(crate) mod effect;
 pub(crate) mod faults;
 pub(crate) mod forward;
 pub(crate) mod handled;
+pub(crate) mod hold;
 pub(crate) mod ids;
 pub(crate) mod indexes;
 pub(crate) mod leases;

@@ -61,6 +61,8 @@ pub use catga_journal::{
 pub use command::admission::check_key_retention;
 #[doc(hidden)]
 pub use command::forward::question::Unanswered;
+#[doc(hidden)]
+pub use command::hold::server_check::JournalServer;
 pub use command::pause_gate::Pausable;
 pub use command::people::{BlindIndex, People};
 pub use history::event_lines::left_behind::LeftBehind;

@@ -58,6 +58,8 @@ pub struct TapeNode {
     pub dir: Option<DataDir>,
     /// Some with [`Options::keeps_checkpoint_in_store`].
     pub checkpoint_keeper: Option<CheckpointKeeper>,
+    /// How often the node has begun to read the tape: at its start, and after each failure of the store.
+    pub attachments: Arc<catga_journal::Watermark>,
 }
 
 /// Opens the journal of an application in `store`, or creates it, and returns once this node has
@@ -125,7 +127,14 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
     let replica = opened.await.inspect_err(|_| dir.iter().for_each(DataDir::release))?;
     let (journal, peers) = (Arc::clone(&replica) as Arc<dyn Journal>, replica.log().peers());
     let checkpoint_keeper = CheckpointKeeper::of(&shared);
-    Ok(TapeNode { replica, journal, peers, dir, checkpoint_keeper })
+    Ok(TapeNode {
+        replica,
+        journal,
+        peers,
+        dir,
+        checkpoint_keeper,
+        attachments: Arc::clone(&shared.attachments),
+    })
 }
 
 /// Checks that the node's name is free, and opens the tape of the current incarnation.

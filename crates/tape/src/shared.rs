@@ -44,6 +44,8 @@ pub(crate) struct TapeShared {
     pub(crate) applied_bytes: AtomicU64,
     /// The place up to which all entries are applied. Closed when the log stops.
     pub(crate) applied: Watermark,
+    /// How often the node has begun to read the tape.
+    pub(crate) attachments: Arc<Watermark>,
     /// The last place that a restart from the newest durable checkpoint does not read; 0 without a checkpoint.
     pub(crate) checkpointed: AtomicU64,
     /// A checkpoint is due while `checkpointed` is below this place, even without new entries.
@@ -167,6 +169,7 @@ impl TapeShared {
             backlog: AtomicUsize::new(0),
             applied_bytes: AtomicU64::new(0),
             applied: Watermark::default(),
+            attachments: Arc::default(),
             checkpointed: AtomicU64::new(0),
             checkpoint_due: AtomicU64::new(0),
             backed_up: AtomicU64::new(0),

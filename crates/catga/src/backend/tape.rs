@@ -15,6 +15,7 @@ mod marker;
 mod nats;
 mod node_name;
 mod peers;
+mod server;
 mod tls;
 
 use std::any::Any;

@@ -4,6 +4,8 @@ pub(super) mod error;
 
 use std::time::Duration;
 
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
 use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
 
 /// Processes the events of one type after they are recorded or published.
@@ -142,17 +144,19 @@ pub struct Delivery {
     origin: Option<u64>,
     /// The number of ephemeral events that the subscriber has got before this one.
     number: u64,
+    /// True if the key ends with a hash of the event's time and stream.
+    is_stamped: bool,
 }
 
 impl Delivery {
     /// Creates a delivery, such as for a test.
     pub fn new(subscriber: &'static str, meta: Option<EventMeta>, attempt: u32) -> Self {
-        Self { subscriber, meta, attempt, origin: None, number: 0 }
+        Self { subscriber, meta, attempt, origin: None, number: 0, is_stamped: false }
     }
 
     #[inline]
     pub(crate) fn of_ephemeral(subscriber: &'static str, seed: Option<u64>, number: u64) -> Self {
-        Self { subscriber, meta: None, attempt: 1, origin: seed, number }
+        Self { subscriber, meta: None, attempt: 1, origin: seed, number, is_stamped: false }
     }
 
     /// Sets the incarnation in which the event was recorded. After a restore, its position has another one.
@@ -162,17 +166,30 @@ impl Delivery {
         Self { origin: Some(incarnation), ..self }
     }
 
+    /// Sets whether the key tells the event from a lost one with the same position. The keys of events from earlier
+    /// releases do not, since other systems may know them already.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stamped(self, is_stamped: bool) -> Self {
+        Self { is_stamped, ..self }
+    }
+
     /// A key that all attempts of this delivery share, and no other delivery has. External systems can use it
     /// to ignore repeated requests.
     ///
-    /// The events of a backup keep their keys after a restore. An ephemeral event gets a new key each time that it
-    /// is published.
+    /// The events of a backup keep their keys after a restore, and no later event gets the key of a lost one. An
+    /// ephemeral event gets a new key each time that it is published.
     pub fn idempotency_key(&self) -> String {
         match (&self.meta, self.origin) {
             (Some(meta), origin) => {
                 let incarnation = origin.unwrap_or(meta.position.incarnation);
                 let position = Position { incarnation, ..meta.position };
-                format!("{}:{position}:{}", self.subscriber, meta.index)
+                if !self.is_stamped {
+                    return format!("{}:{position}:{}", self.subscriber, meta.index);
+                }
+                // Other systems store these keys, so the derivation must never change.
+                let stamp = xxh3_64_with_seed(meta.stream.as_str().as_bytes(), meta.at.as_millis());
+                format!("{}:{position}:{}:{:x}", self.subscriber, meta.index, stamp as u32)
             }
             (None, Some(seed)) => format!("{}:{seed:x}:{}", self.subscriber, self.number),
             (None, None) => self.subscriber.to_owned(),

@@ -27,8 +27,8 @@ const RESCAN_INTERVAL: Duration = Duration::from_secs(30);
 const HELD_ROWS_MAX: usize = 1024;
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// A row with its offset in the journal, and the channel that confirms its removal.
-type Acknowledgement = ((RowId, u64), oneshot::Sender<Result<(), Unavailable>>);
+/// A row with its offset in the journal, and the channel that confirms its removal with a receipt.
+type Acknowledgement = ((RowId, u64), oneshot::Sender<Result<u64, Unavailable>>);
 
 pub(super) struct Poller {
     table: Table,

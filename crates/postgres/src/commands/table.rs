@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_broker::{BrokerMessage, CommandRow, Consumer, Unavailable, WaitingRows};
+use catga_broker::{BrokerMessage, CommandRow, Consumer, TableHistory, Unavailable, WaitingRows};
 use tokio_postgres::{SimpleQueryMessage, SimpleQueryRow};
 use uuid::Uuid;
 
@@ -25,6 +25,16 @@ const SETTINGS: &str = "set transaction isolation level read committed; set loca
 
 /// The most rows that one transaction cleans, so that it holds its locks briefly.
 const CLEANED_ROWS_MAX: usize = 2000;
+
+/// How long `catga.taken` keeps a row.
+const TAKEN_KEPT: &str = "interval '8 days'";
+
+/// The SQL condition that each application with its journal in this database has an inbox. Nothing reports the open
+/// work of any other, which may need its steps.
+const ALL_REPORT: &str = r"not exists (
+    select from pg_tables left join catga.inboxes on tablename = 'tape_' || to_hex(journal)
+    where schemaname like 'catga\_%' and tablename like 'tape\_%'
+    group by schemaname having count(journal) = 0)";
 
 /// The rows that one statement reads while all rows wait. The inbox may have room for only one.
 const PASSED_ROWS_MAX: usize = 8192;
@@ -160,9 +170,23 @@ impl Table {
         Ok(())
     }
 
-    pub(super) async fn last_write_back(&self) -> Result<Option<String>, Unavailable> {
+    /// A receipt is the time of rows in `catga.taken`, in microseconds. It proves nothing once they may be cleaned.
+    pub(super) async fn history(&self, receipt: u64) -> Result<TableHistory, Unavailable> {
+        let inbox = &self.inbox;
+        let identity = write_back::identity("catga.commands");
         let note = write_back::last_note(self.journal.cast_unsigned());
-        self.value(&format!("select {note}")).await
+        let at = format!("timestamptz 'epoch' + interval '{receipt} microseconds'");
+        let sql = format!(
+            "select {identity}, {note}, ({at} > now() - {TAKEN_KEPT}
+                 and not exists (select from catga.taken where at >= {at} and taken_by = {inbox}))::text"
+        );
+        let found = self.run(&sql).await?;
+        let row = found.first().ok_or_else(unreadable_row)?;
+        Ok(TableHistory {
+            identity: row.get(0).ok_or_else(unreadable_row)?.to_owned(),
+            write_back: row.get(1).unwrap_or_default().to_owned(),
+            lacks_receipt: row.get(2) == Some("true"),
+        })
     }
 
     /// Reads the next rows that are not `held` and need not wait, until it has so many `rows` or `bytes`.
@@ -264,19 +288,20 @@ impl Table {
         }))
     }
 
-    /// Moves rows to `catga.taken`, each with its offset in the journal.
-    pub(super) async fn acknowledge(&self, rows: &[(RowId, u64)]) -> Result<(), Unavailable> {
+    /// Moves rows to `catga.taken`, each with its offset in the journal. Returns the receipt, or zero if all were gone.
+    pub(super) async fn acknowledge(&self, rows: &[(RowId, u64)]) -> Result<u64, Unavailable> {
         let Self { inbox, journal, origin, .. } = self;
         let numbers = array(rows.iter().map(|(row, _)| row.n));
         let ids = array(rows.iter().map(|(row, _)| row.id));
         let offsets = array(rows.iter().map(|(_, offset)| offset));
         let sql = format!(
-            "with done as (delete from catga.commands where n = any ({numbers}) and id = any ({ids}) returning *)
-             insert into catga.taken
+            "with done as (delete from catga.commands where n = any ({numbers}) and id = any ({ids}) returning *),
+             moved as (insert into catga.taken
              select *, {inbox}, {origin}, {journal}, ({offsets}::bigint[])[array_position({numbers}::bigint[], n)]
-             from done"
+             from done returning at)
+             select (extract(epoch from max(at)) * 1000000)::bigint from moved"
         );
-        self.run(&sql).await.map(drop)
+        Ok(self.value(&sql).await?.and_then(|receipt| receipt.parse().ok()).unwrap_or(0))
     }
 
     /// Several applications may share the database. So a step goes only if all have reported later work, and each
@@ -287,11 +312,13 @@ impl Table {
             "update catga.inboxes set open_since = now() - {seconds} * interval '1 second' where journal = {journal}"
         );
         self.run(&report).await?;
-        let steps = "at < (select min(open_since) from catga.inboxes) - interval '30 days'";
-        let taken = format!(
-            "at < now() - interval '8 days' and taken_by not in (select name from catga.inboxes where name <> {inbox})"
+        let steps = format!(
+            "at < (select min(open_since) from catga.inboxes) - interval '30 days' and {ALL_REPORT}"
         );
-        for (table, is_old) in [("steps", steps), ("taken", &taken)] {
+        let taken = format!(
+            "at < now() - {TAKEN_KEPT} and taken_by not in (select name from catga.inboxes where name <> {inbox})"
+        );
+        for (table, is_old) in [("steps", steps), ("taken", taken)] {
             // The first condition checks a changed row again. `is true` keeps it from scanning all old rows.
             let sql = format!(
                 "delete from catga.{table} where ({is_old}) is true

@@ -1,4 +1,4 @@
-//! How an inbox learns that its database has gone back in time, while the journal in it has not.
+//! How a node learns that a database has gone back in time, or is a copy.
 //!
 //! Before a node writes lost records back, it notes the time in the comment of their table. A comment needs no change
 //! of a schema, and the inbox can read it even if its role has no rights on the journal.
@@ -22,11 +22,17 @@ pub(crate) fn note(table: &str, first: u64) -> String {
 
 /// The SQL expression for the last note on the journal `incarnation`. It is empty without a note, and null if the
 /// database lacks that journal.
-pub(super) fn last_note(incarnation: u64) -> String {
+pub(crate) fn last_note(incarnation: u64) -> String {
     format!(
         "(select max(coalesce(substring(obj_description(oid, 'pg_class') from '^{NOTE}.*'), ''))
           from pg_class where relname = 'tape_{incarnation:x}')"
     )
+}
+
+/// The SQL expression that tells `table` from its copies: a restored dump has another OID, and a database from a
+/// template another name. A restart, a failover, `vacuum full` and `pg_upgrade` change neither.
+pub(crate) fn identity(table: &str) -> String {
+    format!("concat_ws(' ', '{table}'::regclass::oid, current_database())")
 }
 
 /// The SQL expression that changes whenever the database may have gone back in time.

@@ -13,6 +13,7 @@ use super::error::not_a_journal;
 use super::names::Names;
 use super::settings::Settings;
 use super::tape::{DURABLE, PostgresTape};
+use crate::commands::write_back;
 use crate::server::Server;
 
 /// The version of the tables. The records have a version of their own.
@@ -130,13 +131,26 @@ impl Store for PostgresStore {
         Some(Arc::new(PostgresCheckpointTable::new(self.connections.clone(), incarnation)))
     }
 
+    fn fingerprint(&self, incarnation: u64) -> BoxFuture<'_, Result<Option<String>, StoreError>> {
+        let table = self.connections.names.qualified(&Names::tape(incarnation));
+        let identity = write_back::identity(&table);
+        let note = write_back::last_note(incarnation);
+        let sql = format!("select concat_ws(' ', {identity}, {note})");
+        let found = self.connections.run(|client| {
+            Box::pin(
+                async move { client.query_typed_one(&sql, &[]).await?.try_get::<_, String>(0) },
+            )
+        });
+        Box::pin(async move { Ok(Some(found.await?)) })
+    }
+
     fn note_write_back(
         &self,
         incarnation: u64,
         first: u64,
     ) -> BoxFuture<'_, Result<(), StoreError>> {
         let table = self.connections.names.qualified(&Names::tape(incarnation));
-        Box::pin(self.connections.execute(crate::commands::write_back::note(&table, first)))
+        Box::pin(self.connections.execute(write_back::note(&table, first)))
     }
 }
 

@@ -20,6 +20,7 @@ use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
 use crate::base::followers::Followers;
 use crate::base::guarded_tags::GuardedTags;
+use crate::base::key_stamps::KeyStamps;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
@@ -52,6 +53,7 @@ pub(crate) struct NodeContext {
     pub(crate) supervisor: Arc<Supervisor>,
     /// Counts how often readers have missed events that retention had already forgotten.
     pub(crate) misses: Misses,
+    pub(crate) key_stamps: KeyStamps,
     /// The streams that belong to other applications or other shards.
     pub(crate) copied: CopiedStreams,
     /// Set before the node serves.

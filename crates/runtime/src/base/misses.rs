@@ -2,15 +2,14 @@
 //! them.
 //!
 //! Retention forgets the events of ended streams after a while, and does not wait for every reader. So each reader
-//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. For a subscriber, it
-//! also becomes a finding in the node's health report.
+//! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. A subscriber also
+//! pauses.
 
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 
-use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::metrics::{Family, labels};
 
@@ -73,11 +72,11 @@ impl MissCheck {
         }
     }
 
-    /// Checks a page that a subscriber has read, as [`selected_page`](Self::selected_page) does. A miss also raises a
-    /// finding, since nothing in the status of a subscriber would show it.
+    /// Checks a page that a subscriber has read, as [`selected_page`](Self::selected_page) does. After a miss, it
+    /// returns why the subscriber must pause.
     ///
     /// A compaction removes even the names of forgotten events, so `wants` cannot judge them. If the range has such
-    /// compacted events, the finding is raised only if `may_be_own` returns true, meaning that they may have been for
+    /// compacted events, it pauses only if `may_be_own` returns true, meaning that they may have been for
     /// this subscriber.
     pub(crate) async fn subscribed_page(
         &mut self,
@@ -85,9 +84,9 @@ impl MissCheck {
         range: (Offset, Offset),
         wants: Wants<'_>,
         may_be_own: impl Future<Output = bool>,
-    ) {
+    ) -> Option<String> {
         if !self.selected_page(&*node.journal, range, None, wants).await {
-            return;
+            return None;
         }
 
         // Ask whether the range has compacted events. `has_forgotten` counts those as wanted whatever the predicate
@@ -96,16 +95,13 @@ impl MissCheck {
             // Nothing is compacted, so the forgotten event is one that the subscriber wants.
             Ok(false) => "has",
             Ok(true) if may_be_own.await => "may have",
-            Ok(true) => return,
+            Ok(true) => return None,
             Err(_) => "may have",
         };
-        let name = self.name;
-        let text = format!(
-            "subscriber `{name}` {has} missed events that were forgotten before it read them; check its work for the \
-             ended streams, and choose a longer `ended`"
-        );
-        let finding = FindingCode::SubscriberMissedEvents.finding(text).with("subscriber", name);
-        node.findings.raise(finding);
+        Some(format!(
+            "it {has} missed events that were forgotten before it read them; make up for its work for the ended \
+             streams, choose a longer `ended`, and then resume the subscriber"
+        ))
     }
 
     /// Checks a page that covers the offsets `(after, upto]`. Reports a miss, and returns true, if an event in that

@@ -22,7 +22,7 @@ pub(crate) fn key(command: &str) -> StreamName {
 /// has it.
 #[derive(Default)]
 pub(crate) struct HandledMark {
-    /// True once this process has stopped looking for the record, normally because it has found it.
+    /// True once this process has found the record.
     is_settled: AtomicBool,
 }
 
@@ -40,12 +40,10 @@ impl HandledMark {
         let key = key(command);
         // A journal with a local replica reads a record without waiting, so one poll is enough.
         match node.journal.record(&key).now_or_never() {
-            // Add the record, but leave `is_settled` false: this effect may fail to commit.
-            Some(Ok(None)) => {
-                effect.records.push(RecordWrite { key, value: Some(Bytes::new()) });
-            }
-            // The record exists, or the journal cannot read it at once.
-            _ => self.is_settled.store(true, Ordering::Relaxed),
+            Some(Ok(Some(_))) => self.is_settled.store(true, Ordering::Relaxed),
+            // The record is missing or unknown, and writing it twice does no harm. `is_settled` stays false, since
+            // this effect may fail to commit.
+            _ => effect.records.push(RecordWrite { key, value: Some(Bytes::new()) }),
         }
     }
 }

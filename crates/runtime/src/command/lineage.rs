@@ -18,13 +18,14 @@ use prost::Message;
 use crate::command::Commands;
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::Writes;
+use crate::command::hold;
 use crate::command::stored::{read, unreadable};
 
 /// The key of the record that stores the [`Lineage`]. Only a restored journal has this record.
 const KEY: &str = "catga.subscriber/restores";
 
-/// The key of the record that an operator's `resume` writes. After a restore, the backup's jobs do not run until an
-/// operator resumes them. The record stores the incarnation in which that last happened.
+/// The key of the record that an operator's `resume` writes. It ends a [`hold`], and
+/// stores the incarnation in which that last happened.
 pub(crate) const RESUMED: &str = "catga.agenda/resumed";
 
 /// The restores that have led to this journal, oldest first.
@@ -67,7 +68,7 @@ impl Lineage {
         incarnation
     }
 
-    /// If the data directory `dir` was created by a restore, adds that restore to the lineage.
+    /// If the data directory `dir` was created by a restore, adds that restore to the lineage, and holds the journal.
     ///
     /// A restore leaves a file with its [`RestorePoint`] in `dir`. This function records the point in the journal, and
     /// then removes the file.
@@ -87,9 +88,11 @@ impl Lineage {
             self.restores.push(point);
             let mut writes = Writes::default();
             writes.put(StreamName::from_stored(KEY), self.encode_to_vec().into());
+            hold::add_to(&mut writes, "the journal was restored from a backup");
             let hashes = PayloadHashes::default();
             let mut call = commands.admission.admit("a restore", &[], hashes, &NO_CONTEXT).await?;
             commands.committer.append_writes(&mut call, writes, &NO_CONTEXT).await?;
+            commands.pauses.refresh(&commands.node).await?;
         }
 
         // A failure must not be ignored: this node gives no peer a snapshot while the file exists.

@@ -3,10 +3,12 @@
 //!
 //! The journal stores all pauses in one record. That record stays small, since a program declares only a limited number
 //! of schedules, subscribers and commands. [`Pauses`](crate::Pauses) writes the record, and this module only reads it.
+//!
+//! The gate also has the [hold](super::hold), which stops all work at once.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, Offset, StreamName};
@@ -15,6 +17,8 @@ use catga_journal::RecordWatch;
 use parking_lot::Mutex;
 use prost::Message;
 
+use super::hold::Hold;
+use super::hold::server_check::ServerCheck;
 use super::stored::read;
 use crate::base::context::NodeContext;
 
@@ -121,6 +125,11 @@ pub(crate) struct PauseGate {
     /// True if any work is paused. While it is false, an attempt need not lock `known`.
     has_any: AtomicBool,
     pub(crate) known: Mutex<KnownPauses>,
+    /// True while `hold` lasts.
+    is_held: AtomicBool,
+    pub(crate) hold: Mutex<Hold>,
+    /// Set at the start, if the node can notice that the server of its journal has gone back.
+    pub(super) server: OnceLock<Arc<ServerCheck>>,
     /// One watch for each task that must be woken when the pauses change.
     watches: Mutex<Vec<Weak<RecordWatch>>>,
 }
@@ -129,6 +138,40 @@ impl PauseGate {
     /// True if any work is paused. This check takes no lock.
     pub(crate) fn has_any(&self) -> bool {
         self.has_any.load(Ordering::Acquire)
+    }
+
+    /// True if the journal is held, as far as this node has read. This check takes no lock.
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Acquire)
+    }
+
+    /// False if [`confirm_hold`](Self::confirm_hold) would find no hold. This check takes no lock.
+    pub(crate) fn may_be_held(&self) -> bool {
+        self.server.get().is_some_and(|check| check.is_due()) || self.is_held()
+    }
+
+    /// True if the journal is held. Unlike [`is_held`](Self::is_held), it waits for a check of the server that is
+    /// due, and misses no `resume` that this node has applied.
+    pub(crate) fn confirm_hold<'a>(
+        &'a self,
+        node: &'a NodeContext,
+    ) -> BoxFuture<'a, Result<bool, Fault>> {
+        Box::pin(async move {
+            if let Some(check) = self.server.get() {
+                check.done().await;
+            }
+            self.refresh(node).await?;
+            Ok(self.is_held())
+        })
+    }
+
+    /// Waits until the journal is held.
+    pub(crate) async fn until_held(&self) {
+        let watch = Arc::<RecordWatch>::default();
+        self.notify_on_change(&watch);
+        while !self.is_held() {
+            watch.changed().await;
+        }
     }
 
     pub(crate) fn is_paused(&self, kind: Pausable, name: &str) -> bool {
@@ -185,8 +228,25 @@ impl PauseGate {
             if let Some((offset, record)) = stored {
                 self.update(offset, record);
             }
+            self.update_hold(Hold::read(&*node.journal).await?);
             Ok(())
         })
+    }
+
+    /// Adopts what is new in `read`, and wakes the watches.
+    fn update_hold(&self, read: Hold) {
+        let mut hold = self.hold.lock();
+        if !hold.merge(read) {
+            return;
+        }
+        self.is_held.store(hold.lasts(), Ordering::Release);
+        if let Some(finding) = hold.finding() {
+            tracing::error!("{finding}");
+        }
+        // The scheduler watches the record of `resume` itself, so this need not cause a scan.
+        for watch in self.watches.lock().iter().filter_map(Weak::upgrade) {
+            watch.deleted();
+        }
     }
 
     /// Adopts `record`, which was written at `offset`, and wakes the watches.

@@ -146,10 +146,12 @@ impl Singleton {
         // An error may quote personal data, so `clean` below encrypts its text if the node has root keys. `watch` marks
         // the start of the run, so that `clean` can tell whether a person was erased since.
         let watch = context.error_texts.watch();
-        // `unless` drops the program's task when the lease is lost. It is inside `CatchPanic`, so that a panic in one
-        // of the task's destructors is caught too.
+        // `unless` drops the program's task when the lease is lost, or the journal is held. It is inside
+        // `CatchPanic`, so that a panic in one of the task's destructors is caught too.
+        let commands = node.0.commands.clone();
+        let lost = unless(commands.pauses.until_held(), held.lost());
         let run = CatchPanic::new(async {
-            unless(held.lost(), async { (self.run)(node, held.clone()).await }).await
+            unless(lost, async { (self.run)(node, held.clone()).await }).await
         });
 
         let began_at = context.host.now();

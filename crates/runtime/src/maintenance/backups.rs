@@ -202,7 +202,7 @@ fn task_aborted() -> BackupError {
 /// A test copy is recognized by its held jobs. They are held either by `CATGA_HOLD_JOBS`, or because no operator has
 /// run `resume` since the restore.
 async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
-    if commands.node.supervisor.is_held() {
+    if commands.node.supervisor.is_held() || commands.pauses.is_held() {
         return Ok(true);
     }
     let journal = &*commands.node.journal;

@@ -15,6 +15,7 @@ use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
 
 pub use self::open_listener::OpenListener;
+use crate::command::hold::server_check::JournalServer;
 use crate::{Backups, CheckpointDatabase, CursorStore, Limits, PeerCalls, StartFault, ViewStore};
 
 /// Opens the journal of a node.
@@ -77,6 +78,8 @@ pub struct Parts {
     pub(crate) locate: fn(Backups) -> Backups,
     /// The database in which the leader keeps a checkpoint of the journal and its views, if there is one.
     pub(crate) checkpoint_database: Option<Arc<dyn CheckpointDatabase>>,
+    /// The server that stores the journal, if there is one.
+    pub(crate) server: Option<Arc<dyn JournalServer>>,
 }
 
 impl Parts {
@@ -92,6 +95,7 @@ impl Parts {
             listener: None,
             locate: |backups| backups,
             checkpoint_database: None,
+            server: None,
         }
     }
 
@@ -133,6 +137,14 @@ impl Parts {
     #[must_use]
     pub fn with_checkpoint_database(mut self, database: Arc<dyn CheckpointDatabase>) -> Self {
         self.checkpoint_database = Some(database);
+        self
+    }
+
+    /// Lets the node notice that the `server` of its journal has gone back.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_server(mut self, server: Arc<dyn JournalServer>) -> Self {
+        self.server = Some(server);
         self
     }
 

@@ -224,8 +224,8 @@ impl Node {
         Schedules(&self.0.jobs.sends).remove(name).await
     }
 
-    /// Resumes the background work after the restore of a backup. Until this call, the restored sends, schedules and
-    /// sagas do not run, and no lease is granted.
+    /// Resumes the background work after the journal or its database has gone back, as after a restore. Until this
+    /// call, no subscriber, outbox, inbox, job, schedule, saga or singleton runs, and no lease is granted.
     ///
     /// ```
     /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {

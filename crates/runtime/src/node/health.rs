@@ -219,10 +219,11 @@ pub(crate) async fn keep_checking(host: Arc<dyn Host>, node: Weak<NodeInner>) {
         last_applied = applied;
 
         let context = node.context.clone();
+        let is_held = node.commands.pauses.is_held();
         node.view_copies.drop_unused();
         // The result is not needed: the call gives each new finding its start time. This statement also drops the
         // strong reference, so that the wait below does not keep the node alive.
         Node::of(node).health();
-        unstarted.check(&context).await;
+        unstarted.check(&context, is_held).await;
     }
 }

@@ -297,6 +297,7 @@ fn names_of_work(node: &NodeInner, kind: Pausable) -> Vec<&str> {
 /// one finding for each pause.
 pub(crate) fn update_findings(node: &Node, findings: &mut Vec<Finding>) {
     let node = &*node.0;
+    findings.extend(node.commands.pauses.hold.lock().finding());
     for Pause { kind, name, by, reason, since } in active_pauses(node) {
         let kind = kind.as_str();
         let colon = if reason.is_empty() { "" } else { ": " };

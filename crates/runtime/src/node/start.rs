@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | [`open`] | opens the tables, and this node's session in the journal | the journal is closed |
 //! | [`restore`] | checks that this program may use the journal, and completes a restore | the journal is closed |
+//! | [`losses`] | holds the journal if its server or the database of an inbox has gone back | the journal is closed |
 //! | [`resume`] | loads the stored views and cursors | the journal is closed |
 //! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the jobs | the node shuts down |
 //!
@@ -14,6 +15,7 @@
 mod assemble;
 mod balancing;
 mod launch;
+mod losses;
 mod open;
 mod restore;
 mod resume;
@@ -73,6 +75,7 @@ impl Starting {
         }
         let commands = self.open().await?;
         let restored = self.restore(&commands).await?;
+        Box::pin(self.notice_losses(&commands)).await.map_err(journal_fault)?;
         self.resume(commands, restored).await
     }
 

@@ -52,6 +52,8 @@ pub(crate) struct JobCounts {
     incarnation: u64,
     /// True if an operator has resumed the jobs that come from a restored backup.
     is_resumed: bool,
+    /// True if the whole journal is held, which has a finding of its own.
+    is_journal_held: bool,
     /// The number of jobs that were counted. It determines the pause before the next count.
     records: u32,
     problems: BTreeMap<FindingCode, Affected>,
@@ -129,6 +131,7 @@ impl JobCounts {
             is_first,
             incarnation: scheduler.journal().incarnation(),
             is_resumed,
+            is_journal_held: scheduler.is_journal_held().await?,
             records: 0,
             problems: BTreeMap::new(),
             findings: Vec::new(),
@@ -139,7 +142,8 @@ impl JobCounts {
     /// Counts a job that was created in `incarnation`, and notes whether it is [held](super::restore).
     pub(crate) fn add_job(&mut self, name: &str, incarnation: u64) {
         self.records = self.records.saturating_add(1);
-        let awaits_resume = !self.is_resumed && incarnation != self.incarnation;
+        let awaits_resume =
+            !self.is_journal_held && !self.is_resumed && incarnation != self.incarnation;
         if incarnation == HANDED_OVER || awaits_resume {
             self.note(HELD, name, "");
         }
@@ -173,7 +177,7 @@ impl JobCounts {
     }
 
     fn has_held_jobs(&self) -> bool {
-        self.problems.contains_key(&HELD.code)
+        self.is_journal_held || self.problems.contains_key(&HELD.code)
     }
 
     /// Replaces the findings of the previous count with those of this one.

@@ -1,8 +1,8 @@
-//! *Holds* the jobs of a restored backup: they do not run until an operator resumes them. So a backup that is restored
-//! for tests has no side effects, such as charging a customer.
+//! Keeps jobs from running while the journal is [held](crate::command::hold), and ends the hold.
 //!
 //! A journal has an *incarnation*, a number that changes with each restore. Each job records the incarnation in which
-//! it was created, so a job with another number than the journal's comes from a backup. When a module moves to another
+//! it was created. Earlier releases recorded no hold at a restore, so a job with another number than the journal's
+//! waits for `resume` even without one. When a module moves to another
 //! application, the same field is used to hold the module's jobs: see [`HANDED_OVER`].
 
 use std::sync::atomic::Ordering;
@@ -10,7 +10,9 @@ use std::sync::atomic::Ordering;
 use catga_core::{Fault, StreamName};
 
 use super::Scheduler;
+use crate::base::race::unless;
 use crate::command::commit::Writes;
+use crate::command::hold;
 pub(crate) use crate::command::lineage::RESUMED;
 use crate::command::lineage::{Lineage, is_resumed};
 use crate::command::stored::encode;
@@ -33,10 +35,23 @@ pub(crate) enum Move<'a> {
 impl Scheduler {
     /// True if a job that was created in `incarnation` must not run.
     pub(crate) async fn holds(&self, incarnation: u64) -> Result<bool, Fault> {
+        if self.is_journal_held().await? {
+            return Ok(true);
+        }
         if incarnation == self.node.journal.incarnation() {
             return Ok(false);
         }
         Ok(incarnation == HANDED_OVER || !self.is_resumed().await?)
+    }
+
+    /// True if the journal is held. A draining node does not wait to find that out.
+    pub(crate) async fn is_journal_held(&self) -> Result<bool, Fault> {
+        let pauses = &self.commands.pauses;
+        if !pauses.may_be_held() {
+            return Ok(false);
+        }
+        let confirmed = Box::pin(unless(self.draining(), pauses.confirm_hold(&self.node))).await;
+        confirmed.unwrap_or(Ok(true))
     }
 
     /// True if some jobs are held until an operator lets them run. Also true if this node cannot tell, because it does
@@ -45,15 +60,19 @@ impl Scheduler {
         self.node.supervisor.is_held() || !self.holds_no_jobs.load(Ordering::Acquire)
     }
 
-    /// Records that an operator lets the jobs of the restored backup run.
+    /// Ends the hold.
     pub(crate) async fn resume_restored(&self) -> Result<(), Fault> {
         let mut writes = Writes::default();
         writes.put(StreamName::from_stored(RESUMED), encode(&self.node.journal.incarnation()));
-        self.commands.request_writes(writes).await
+        hold::commit(&self.commands, writes).await
     }
 
-    /// True if the journal was restored from a backup, and no operator has resumed it. It may then be a copy for tests.
+    /// True if the journal is held, or an earlier release has restored it and no operator has resumed it. It may then
+    /// be a copy for tests.
     pub(crate) async fn awaits_resume(&self) -> Result<bool, Fault> {
+        if self.is_journal_held().await? {
+            return Ok(true);
+        }
         let is_restored = !Lineage::read(self.journal()).await?.restores().is_empty();
         Ok(is_restored && !self.is_resumed().await?)
     }

@@ -198,7 +198,10 @@ impl Subscription {
         }
 
         // A pause after an error stays visible, even if an operator has paused the subscriber too.
-        if self.is_paused_by_operator(commands) && !self.is_paused() {
+        if commands.pauses.is_held() && !self.is_paused() {
+            let error = "the journal is held until `resume`: see the health of the node".to_owned();
+            status.state = SubscriberState::Paused { error };
+        } else if self.is_paused_by_operator(commands) && !self.is_paused() {
             status.state = SubscriberState::PausedByOperator;
         }
         status

@@ -125,6 +125,7 @@ impl Driver {
         (self.read_place, self.compared_end) = (self.chain.place(), end);
         self.shared.view().compared_place = 0;
         self.pipeline.distrust();
+        self.shared.attachments.advance(self.shared.attachments.get().next());
         self.reader = ReaderState::Attached(records);
     }
 

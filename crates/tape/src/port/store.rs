@@ -47,6 +47,15 @@ pub trait Store: fmt::Debug + fmt::Display + Send + Sync + 'static {
         None
     }
 
+    /// A text that differs in a restored dump and in a copy of the tape of `incarnation`, and after a
+    /// [write-back](Self::note_write_back). None if this kind of store cannot tell.
+    ///
+    /// # Errors
+    /// See [`StoreError`].
+    fn fingerprint(&self, _incarnation: u64) -> BoxFuture<'_, Result<Option<String>, StoreError>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Called before a node writes the records from the place `first` on again, which the tape of `incarnation` has
     /// lost. A database that also has the program's tables notes this, since those tables have lost commits too.
     ///

@@ -9,6 +9,7 @@ use catga_tape::Options;
 use super::Servers;
 use super::checkpoint::TapeCheckpoint;
 use super::peers::TapePeers;
+use super::server::TapeServer;
 use crate::DataDir;
 use crate::backend::data_dir::log_checks;
 
@@ -91,6 +92,7 @@ impl Servers {
             tracing::info!(%node, store = %stores.journal, %survives, "opened the journal");
             let mut parts = Parts::new(Arc::clone(&opened.journal))
                 .balanced()
+                .with_server(Arc::new(TapeServer::new(&stores.journal, &opened)))
                 .with_locator(crate::tools::locate);
             if let Some(dir) = &opened.dir {
                 parts = parts

@@ -21,7 +21,6 @@ use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use crate::applications::shards::passed_call;
-use crate::base::context::NodeContext;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
@@ -177,7 +176,10 @@ impl Callee {
                     Ok(None) => {}
                     Err(fault) => return StepResult::Fault(fault),
                 }
-                set_key(&mut request, node, id, context);
+                match node.origin_of(id).await {
+                    Ok(origin) => set_key(&mut request, origin, id, context),
+                    Err(fault) => return StepResult::Fault(fault),
+                }
                 Repeat::Command
             } else {
                 request::set_level(&mut request, level);
@@ -308,10 +310,9 @@ impl Callee {
 }
 
 /// Gives the `request` of a command the idempotency key that makes its repetitions safe. If the caller has set
-/// no key, one is derived from the command's `id`.
-fn set_key(request: &mut CallRequest, node: &NodeContext, id: MessageId, context: &Context) {
-    let key_of_id =
-        || request::key_of(&[format!("{}/{id}", node.journal.incarnation()).as_bytes()]);
+/// no key, one is derived from the command's `id` and its `origin`.
+fn set_key(request: &mut CallRequest, origin: u64, id: MessageId, context: &Context) {
+    let key_of_id = || request::key_of(&[format!("{origin}/{id}").as_bytes()]);
     request.headers.set(header::KEY, key_of_caller(context).unwrap_or_else(key_of_id));
     if context.key_retention.is_some() {
         request.headers.set(header::REMEMBERED, key_retention_ms(context));

@@ -9,13 +9,17 @@
 
 use std::time::Duration;
 
-use catga_core::{AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, Timestamp};
+use bytes::Bytes;
+use catga_core::{
+    AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, StreamName, Timestamp,
+};
 use catga_engine::{
     Directive, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
 };
 use catga_journal::Journal;
 
 use crate::base::context::NodeContext;
+use crate::base::key_stamps;
 use crate::command::admission::former_keys;
 use crate::command::faults::in_doubt;
 use crate::command::secrets::Secrets;
@@ -82,6 +86,11 @@ async fn commit(
     let mut writes = secrets.writes().await?;
     if former_keys::marked_at(&*node.journal).await?.is_none() {
         writes.append(former_keys::mark(is_new));
+    }
+    if is_new {
+        let mark = StreamName::from_stored(key_stamps::MARK);
+        writes.require(mark.clone(), None);
+        writes.put(mark, Bytes::new());
     }
     // A new journal of a single node has no build to roll back to, and no member to wait for.
     let to = if is_new && node.peers.is_none() {

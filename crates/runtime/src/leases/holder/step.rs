@@ -113,9 +113,10 @@ impl Holder<'_> {
     /// Fails if the journal was restored from a backup and no operator has called `resume` yet. Such a journal may be a
     /// test copy of production data, so it must grant no lease, and thus run no singleton task.
     async fn check_resumed(&mut self) -> Result<(), Fault> {
-        if !self.is_resumed && self.scheduler.awaits_resume().await? {
+        let may_be_held = !self.is_resumed || self.scheduler.commands.pauses.is_held();
+        if may_be_held && self.scheduler.awaits_resume().await? {
             let message =
-                "the journal was restored from a backup, and grants no lease until `resume`";
+                "the journal or its database was restored, and it grants no lease until `resume`";
             return Err(Fault::new(FaultCode::DependencyUnavailable, message));
         }
         self.is_resumed = true;

@@ -47,10 +47,10 @@ impl UnstartedWork {
     }
 
     /// Looks for each record, and replaces the findings of the previous check.
-    pub(super) async fn check(&mut self, node: &NodeContext) {
+    pub(super) async fn check(&mut self, node: &NodeContext, is_journal_held: bool) {
         // Check only on a follower, since a leader starts the work itself. Also skip a node that was started with
-        // CATGA_HOLD_JOBS, which does not expect any work to start.
-        let relies_on_leader = !node.runs_here() && !node.supervisor.is_held();
+        // CATGA_HOLD_JOBS, or whose journal is held: no work is expected to start.
+        let relies_on_leader = !node.runs_here() && !node.supervisor.is_held() && !is_journal_held;
         let now = node.host.now();
 
         let mut findings = Vec::new();

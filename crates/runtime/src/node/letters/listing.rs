@@ -206,6 +206,7 @@ impl<'a> Letters<'a> {
     /// True if an operator has paused the work `name`, or this node holds its jobs.
     fn is_held(self, kind: Pausable, name: &str) -> bool {
         self.node.0.context.supervisor.is_held()
+            || self.node.0.commands.pauses.is_held()
             || self.node.0.commands.pauses.is_paused(kind, name)
     }
 

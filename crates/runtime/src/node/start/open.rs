@@ -94,6 +94,7 @@ impl Starting {
             findings: FindingStore::new(host.clone()),
             guarded_tags: Default::default(),
             misses: Misses::default(),
+            key_stamps: Default::default(),
             copied: std::mem::take(&mut self.assembly.copied),
             followers: Default::default(),
             recorder: Default::default(),

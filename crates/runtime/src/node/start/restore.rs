@@ -67,8 +67,8 @@ impl Starting {
         Box::pin(check_not_handed_over(journal, catalog)).await?;
         // This step matters only while the move of a module to another application is incomplete. If the program from
         // before the move is starting, record that. Its new work makes the data of the move stale, so the move must not
-        // be completed with that data. Record it before any command or subscriber runs: unlike jobs, they do not wait
-        // until an operator resumes a restored journal.
+        // be completed with that data. Record it before any command runs, since commands do not wait until an
+        // operator resumes a restored journal.
         Box::pin(note_former_program(commands, catalog)).await?;
 
         // After a restore, close the sessions of the nodes that ran when the backup was made, so that they no longer

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use futures_util::FutureExt;
 
 use super::search::ITEMS_MAX;
 use crate::Listing;
@@ -89,7 +90,10 @@ impl<'n> Sagas<'n> {
     /// The generated key of a saga that was called without a key. `id` comes from the
     /// [report](crate::Sending::reported) of that call.
     pub fn key_of_call(self, id: MessageId) -> String {
-        SagaId::key_of_call(self.0.scheduler.node.journal.incarnation(), id)
+        let node = &self.0.scheduler.node;
+        // The call has read all that this needs. Any other id has no saga.
+        let origin = node.origin_of(id).now_or_never().and_then(Result::ok);
+        SagaId::key_of_call(origin.unwrap_or_else(|| node.journal.incarnation()), id)
     }
 
     /// Makes callers fail with `saga-running` instead of waiting for an answer. A draining server calls this, and so

@@ -101,12 +101,12 @@ impl SagaId {
         Self(StreamName::from_stored([PREFIX, job].concat()))
     }
 
-    /// Derives a key for a call that has no idempotency key. The key depends on the journal's incarnation, since a
-    /// restored journal repeats message ids.
-    pub(crate) fn key_of_call(incarnation: u64, id: MessageId) -> String {
+    /// Derives a key for a call that has no idempotency key. The key depends on the
+    /// [origin](crate::base::context::NodeContext::origin_of) of `id`, since a restored journal repeats message ids.
+    pub(crate) fn key_of_call(origin_of_id: u64, id: MessageId) -> String {
         // `format!` would grow the text several times.
         let mut origin = String::with_capacity(64);
-        write!(origin, "{incarnation}/{id}").expect("a String takes any text");
+        write!(origin, "{origin_of_id}/{id}").expect("a String takes any text");
         derived_key(&origin)
     }
 

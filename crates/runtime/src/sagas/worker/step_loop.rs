@@ -33,7 +33,7 @@ const AWAY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 enum Halt {
     /// The saga waits for a wake-up, an alarm or an operator.
     Waiting,
-    /// The saga has ended or is parked, or the node drains.
+    /// The saga has ended or is parked, the node drains, or the journal is held.
     Finished,
 }
 
@@ -99,7 +99,8 @@ impl Worker<'_> {
 
             // `is_draining` is read only once. If a drain began between two reads, the worker would wait for attempts
             // that it has never started.
-            let is_draining = scheduler.is_draining();
+            // A hold begins no attempt either, and `resume` finds the saga by its pointers.
+            let is_draining = scheduler.is_journal_held().await? || scheduler.is_draining();
             let has_new_pointers = !self.mailbox.is_empty();
             let machine = self.machine();
 

@@ -19,7 +19,7 @@
 //!   stored position in a partition, and [`former_bookmarks`] are earlier positions, kept in case the brokers' address
 //!   was wrong. [`offsets_ahead`] carries the positions over to a renamed inbox.
 //! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
-//!   rows run at once. [`restore_hold`] stops the inbox after that database was restored, and [`waiting_rows`] reports
+//!   rows run at once. [`database_check`] notices a restore of that database, and [`waiting_rows`] reports
 //!   rows that this release cannot read. [`row_options`] applies the delay, the name and the limit of a row, and
 //!   [`table_backlog`] counts the rows. [`key_order`] keeps the rows of a key in order.
 //!
@@ -31,6 +31,7 @@
 mod attempt_limit;
 mod attempts;
 mod connection;
+mod database_check;
 pub(super) mod failed_message;
 mod former_bookmarks;
 pub(super) mod intake;
@@ -43,7 +44,6 @@ mod partition;
 mod partition_record;
 mod queue_intake;
 mod rerun;
-mod restore_hold;
 mod row_options;
 pub(crate) mod subscriber;
 mod table_backlog;

@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use catga_core::{Each, OnFailure};
+use catga_core::{Each, Fault, OnFailure};
 
 use super::inbox::failed_message::FAILED;
 use super::{InboxTarget, OutboxTarget};
+use crate::command::Commands;
 use crate::command::catalog::Handlers;
 use crate::subscribers::delivery::target::SubscriptionTarget;
 use crate::subscribers::{Subscription, Subscriptions};
@@ -34,6 +35,16 @@ impl Subscription {
 }
 
 impl Subscriptions {
+    /// Holds the journal if the database of an inbox has gone back.
+    pub(crate) async fn check_databases(&self, commands: &Commands) -> Result<(), Fault> {
+        for subscription in &self.all {
+            if let SubscriptionTarget::Inbox(target) = &subscription.target {
+                target.inbox.check_database(commands).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Gives the inboxes the node's handlers, once the node has started. No inbox takes a message before this call.
     pub(crate) fn start_inboxes(&self, handlers: &Arc<Handlers>) {
         for subscription in &self.all {

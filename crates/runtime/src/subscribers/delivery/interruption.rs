@@ -13,18 +13,23 @@ use catga_host::BoxFuture;
 
 use super::pause::resting;
 use crate::Pausable;
+use crate::base::race::unless;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
+use crate::command::hold;
+use crate::command::lineage::RESUMED;
 use crate::command::pause_gate::KEY;
 use crate::subscribers::{Subscription, Subscriptions};
 
 impl Subscription {
-    /// True if an operator has paused this subscriber, under its current name or a past name.
+    /// True if an operator has paused this subscriber, under its current name or a past name, or if the whole journal
+    /// is held until an operator resumes it.
     pub(crate) fn is_paused_by_operator(&self, commands: &Commands) -> bool {
         let pauses = &commands.pauses;
         // This runs before every attempt, so check `has_any` first, since it neither locks nor allocates.
-        pauses.has_any()
-            && self.cursor_names().iter().any(|name| pauses.is_paused(Pausable::Subscriber, name))
+        let is_named =
+            || self.cursor_names().iter().any(|name| pauses.is_paused(Pausable::Subscriber, name));
+        pauses.is_held() || (pauses.has_any() && is_named())
     }
 
     /// Waits until the operator's pause of this subscriber has ended.
@@ -70,6 +75,7 @@ pub(crate) async fn apply_pauses(
     // Advance `interruptions` to the offset at which the record was written. Reading the same record again then changes
     // nothing, so each change interrupts a subscriber only once.
     let record_offset = commands.pauses.known.lock().offset.unwrap_or_default();
+    let record_offset = record_offset.max(commands.pauses.hold.lock().imposed_at);
     for subscription in subscriptions {
         if subscription.is_paused_by_operator(commands) {
             subscription.interruptions.advance(record_offset);
@@ -78,9 +84,10 @@ pub(crate) async fn apply_pauses(
     Ok(())
 }
 
-/// Calls [`apply_pauses`] after each change of the record of pauses. Never ends.
+/// Calls [`apply_pauses`] after each change of the pauses or of the hold. Never ends.
 pub(crate) async fn follow_pauses(commands: Arc<Commands>, subscriptions: Vec<Arc<Subscription>>) {
-    let watch = commands.node.journal.watch_records(KEY);
+    let [pauses, held, resumed] =
+        [KEY, hold::KEY, RESUMED].map(|key| commands.node.journal.watch_records(key));
     loop {
         // The supervisor reports failing reads for as long as `work` exists. Dropping it ends that report.
         let work = commands.node.supervisor.work(WorkKind::Task, "pauses");
@@ -89,6 +96,6 @@ pub(crate) async fn follow_pauses(commands: Arc<Commands>, subscriptions: Vec<Ar
         }
         drop(work);
 
-        watch.changed().await;
+        unless(pauses.changed(), unless(held.changed(), resumed.changed())).await;
     }
 }

@@ -117,14 +117,20 @@ impl OwnershipEpoch<'_> {
             page.events.retain(|event| event.meta.position.offset <= end);
         }
 
-        // Warn if the journal has forgotten events in this range that the subscriber should have got. A compaction
+        // Pause if the journal has forgotten events in this range that the subscriber should have got. A compaction
         // removes the names of forgotten events, so `may_be_own` says whether those may have been for this subscriber.
         // Here they cannot: the journal keeps a subscriber's events until its recorded cursor has passed them.
         let may_be_own = async { false };
         let wants =
             |event: &RecordedEvent| current_names.wants(&event.name) && self.recorder.is_due(event);
         let range = (after, page.upto);
-        self.miss_check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+        let missed =
+            self.miss_check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+        if let Some(why) = missed {
+            let pause = subscription.pause(work, why).map(|()| false);
+            Box::pin(self.serve_queue_during(Box::pin(pause))).await?;
+            return Ok(None);
+        }
         Ok(Some(page))
     }
 }

@@ -100,7 +100,7 @@ pub(crate) async fn handle(
             DeliveryError::Postponed { wait: work.failed(&error), error, has_called: false }
         })?;
     }
-    let delivery = target.deliver(event, owner.origin(event), attempt, None);
+    let delivery = target.deliver(&commands.node, event, owner.origin(event), attempt, None);
     subscription.attempt(commands, work, event, attempt, delivery).await?;
     Ok(None)
 }
@@ -138,7 +138,7 @@ async fn handle_with_tx(
         .with_id_key(id_key)
         .with_id_check(id_check);
 
-    let delivery = target.deliver(event, origin, attempt, Some(&mut tx));
+    let delivery = target.deliver(&commands.node, event, origin, attempt, Some(&mut tx));
     // The conditions of the commit cover its reads.
     let delivery = Reads::confirmed_on(&commands.node).scope(delivery);
     let delivery = subscription.attempt(commands, work, event, attempt, delivery);

@@ -14,6 +14,7 @@ use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use super::methods::Method;
+use crate::base::context::NodeContext;
 use crate::base::retry_hints::RetryHints;
 use crate::base::work_error::WorkError;
 use crate::command::sends::CurrentJob;
@@ -78,14 +79,18 @@ impl dyn DeliveryTarget + '_ {
     /// Calls the subscriber once with `event`, and classifies its error.
     pub(crate) fn deliver<'a>(
         &'a self,
+        node: &'a NodeContext,
         event: &'a RecordedEvent,
         origin: DeliveryOrigin,
         attempt: u32,
         tx: Option<&'a mut Tx>,
     ) -> BoxFuture<'a, Result<(), DeliveryError>> {
         Box::pin(async move {
+            let is_stamped = node.is_stamped(event.meta.position.offset).await;
+            let is_stamped = is_stamped.map_err(|fault| DeliveryError::Failed(fault.into()))?;
             let delivery = Delivery::new(origin.name, Some(event.meta.clone()), attempt)
-                .recorded_in(origin.incarnation);
+                .recorded_in(origin.incarnation)
+                .stamped(is_stamped);
             let mut context = event.meta.context();
             context.failed_attempts = attempt.saturating_sub(1);
 

@@ -82,14 +82,19 @@ impl<'a> NodeSubscriber<'a> {
 
             match subscription.read_page(commands, cursor.upto, false, PAGE).await {
                 Ok(page) => {
-                    // Raises a finding if retention has forgotten events of this page before they were delivered.
+                    // Pauses if retention has forgotten events of this page before they were delivered.
                     let wants = |event: &RecordedEvent| {
                         filter.wants(&event.name) && !cursor.is_past(EventPosition::of(event))
                     };
                     let range = (cursor.upto, page.upto);
                     let may_be_own =
                         async { forgotten.any(journal, range, &wants).await.unwrap_or(true) };
-                    miss_check.subscribed_page(&commands.node, range, &wants, may_be_own).await;
+                    let missed =
+                        miss_check.subscribed_page(&commands.node, range, &wants, may_be_own);
+                    if let Some(why) = missed.await {
+                        race(self.stopped(), subscription.pause(work, why)).await?;
+                        continue;
+                    }
 
                     for event in &page.events {
                         let position = EventPosition::of(event);
@@ -198,7 +203,7 @@ impl<'a> NodeSubscriber<'a> {
                 subscription.check_taken(event)?;
                 let Some(target) = subscription.target_of(event)? else { return Ok(()) };
                 let event = commands.streams.tenants.with_owner(event).await?;
-                target.deliver(&event, origin, attempt, None).await
+                target.deliver(&commands.node, &event, origin, attempt, None).await
             };
             let delivered = if commands.node.supervisor.is_held() {
                 // The node was started with its jobs on hold, so the subscriber pauses without an attempt.

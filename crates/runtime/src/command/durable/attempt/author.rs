@@ -176,7 +176,11 @@ impl Author for CommandAuthor<'_, '_, '_> {
         let call = &run.call;
         let origin = match call.joined {
             Some(job) => job.origin.to_owned(),
-            None => format!("{}/{}", run.path.commands.node.journal.incarnation(), call.id),
+            // With the time, since a journal that has gone back hands out the ids of lost commands again.
+            None => {
+                let incarnation = run.path.commands.node.journal.incarnation();
+                format!("{incarnation}/{}/{}", call.id, call.at.as_millis())
+            }
         };
         SendOrigin {
             context: run.context,

@@ -171,8 +171,12 @@ impl<'a> Caller<'a> {
     async fn saga_id(&self, command: &str, call_id: MessageId) -> Result<SagaId, Fault> {
         let journal = self.sagas.scheduler.journal();
         let context = self.context;
-        let generated = || SagaId::key_of_call(journal.incarnation(), call_id).into();
-        let key = context.key.clone().unwrap_or_else(generated);
+        let key = if let Some(key) = &context.key {
+            key.clone()
+        } else {
+            let origin = self.sagas.scheduler.node.origin_of(call_id).await?;
+            SagaId::key_of_call(origin, call_id).into()
+        };
         SagaId::of_key(journal, command, &key, context).await
     }
 

@@ -18,16 +18,16 @@ use std::time::Duration;
 
 use catga_broker::{CommandRow, CommandRows, CommandTable, Consumer, Unavailable};
 use catga_core::{Fault, Offset};
-use catga_host::BoxFuture;
+use catga_host::{BoxFuture, timeout};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::attempt_limit::AttemptLimit;
 use super::attempts::{Arrival, MessageOutcome};
 use super::connection::Connection;
+use super::database_check::DatabaseCheck;
 use super::intake::{Intake, Interruption};
 use super::key_order::KeyOrder;
-use super::restore_hold::RestoreHold;
 use super::waiting_rows::report_waiting_rows;
 use crate::base::context::NodeContext;
 use crate::base::race::race;
@@ -40,6 +40,9 @@ const CLEANING_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The wait after a failed cleaning. It is long, since each cleaning reads all open jobs.
 const CLEANING_RETRY: Duration = Duration::from_secs(60);
+
+/// How long an inbox that stops waits for the journal to record its last acknowledgement.
+const FINISH_WAIT: Duration = Duration::from_secs(1);
 
 /// Creates and runs a [`TableIntake`]. The node's builder supplies this function and sets [`TableIntake::open_for`] in
 /// it, so that bridges need not know the records of sends and sagas.
@@ -58,7 +61,8 @@ pub(crate) struct TableIntake<'a> {
 enum Stage {
     /// The journal has recorded the row at this offset or before. The offset is zero if the inbox ignores the row.
     Recorded(Box<CommandRow>, Offset),
-    Acknowledged,
+    /// The database has confirmed the acknowledgement with this receipt.
+    Acknowledged(u64),
 }
 
 /// Takes one row through its next stage.
@@ -68,20 +72,28 @@ impl TableIntake<'_> {
     /// Takes the rows of the table, and reconnects after each failure, until this node no longer owns the inbox.
     pub(crate) async fn run(self) {
         let mut connection = Connection::new(self.intake, None);
-        while let Err(Interruption::Failed(error)) = self.consume(&mut connection).await {
+        let inbox = self.intake.target.inbox.name;
+        let check = DatabaseCheck::new(&self.intake.handlers.commands, self.table, inbox);
+        while let Err(Interruption::Failed(error)) = self.consume(&mut connection, &check).await {
             if connection.back_off(&error).await.is_err() {
-                return;
+                break;
             }
+        }
+        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.finish()).await {
+            tracing::debug!(%fault, inbox, "cannot record the last acknowledgement");
         }
     }
 
-    /// Connects once, and takes rows until an interruption. Fails at once while the inbox waits for an operator's
-    /// `resume`, after a restore of the journal or of the database.
-    async fn consume(&self, connection: &mut Connection<'_>) -> Result<Infallible, Interruption> {
+    /// Connects once, and takes rows until an interruption.
+    async fn consume(
+        &self,
+        connection: &mut Connection<'_>,
+        check: &DatabaseCheck<'_>,
+    ) -> Result<Infallible, Interruption> {
         let commands = &*self.intake.handlers.commands;
         let journal = &*commands.node.journal;
 
-        // A restored journal may be a copy for tests, which must not take the rows that are meant for the original.
+        // Earlier releases recorded no hold at a restore. Such a journal may be a copy, and must not take the rows.
         let restores = Lineage::read(journal).await?.restores();
         if !restores.is_empty() && !is_resumed(journal).await? {
             let error = Unavailable::new("the journal was restored; the rows wait until `resume`");
@@ -95,16 +107,14 @@ impl TableIntake<'_> {
         consumer.restores =
             restores.iter().map(|backup| (backup.incarnation, backup.offset.0)).collect();
 
-        // A `RestoreHold` stops the inbox after a restore of the database. Check for a new restore only after
-        // connecting, so that none is missed between the check and the connection.
-        let hold = RestoreHold::read(commands, consumer.inbox).await?;
+        // Check for a restore of the database only after connecting, so that none is missed in between.
         let rows = connection.open(self.table.rows(&consumer)).await?;
-        connection.open(Box::pin(hold.check(self.table, &consumer))).await?;
+        connection.open(Box::pin(check.run(&consumer))).await?;
 
         let report = report_waiting_rows(&commands.node, self.table, &consumer);
-        let maintenance = race(self.keep_clean(&consumer), report);
+        let maintenance = race(race(self.keep_clean(&consumer), report), check.keep_recording());
         // The maintenance never ends, so the race always ends with the result of `take_rows`.
-        let Err(result) = race(self.take_rows(connection, rows), maintenance).await;
+        let Err(result) = race(self.take_rows(connection, check, rows), maintenance).await;
         result
     }
 
@@ -115,6 +125,7 @@ impl TableIntake<'_> {
     async fn take_rows(
         &self,
         connection: &Connection<'_>,
+        check: &DatabaseCheck<'_>,
         mut rows: CommandRows,
     ) -> Result<Infallible, Interruption> {
         let lane = &connection.lane;
@@ -145,7 +156,8 @@ impl TableIntake<'_> {
                     }
                     running.push(self.acknowledge(*row, offset));
                 }
-                Ok(Ok(Stage::Acknowledged)) => {
+                Ok(Ok(Stage::Acknowledged(receipt))) => {
+                    check.acknowledged(receipt);
                     unacknowledged -= 1;
                     lane.work.advanced();
                 }
@@ -157,8 +169,12 @@ impl TableIntake<'_> {
         // A node that gives up the inbox completes and acknowledges the running rows, but begins no waiting row.
         if matches!(interruption, Interruption::Stopped) {
             while let Some(stage) = running.next().await {
-                if let Ok(Stage::Recorded(row, offset)) = stage {
-                    running.push(self.acknowledge(*row, offset));
+                match stage {
+                    Ok(Stage::Recorded(row, offset)) => {
+                        running.push(self.acknowledge(*row, offset))
+                    }
+                    Ok(Stage::Acknowledged(receipt)) => check.acknowledged(receipt),
+                    Err(_) => {}
                 }
             }
         }
@@ -194,8 +210,9 @@ impl TableIntake<'_> {
     /// Tells the table that the journal has recorded `row` at `offset` or before.
     fn acknowledge(&self, row: CommandRow, offset: Offset) -> StageFuture<'_> {
         Box::pin(async move {
-            with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0)).await?;
-            Ok(Stage::Acknowledged)
+            let receipt =
+                with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0)).await?;
+            Ok(Stage::Acknowledged(receipt))
         })
     }
 

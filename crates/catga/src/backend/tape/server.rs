@@ -1,0 +1,35 @@
+use std::sync::Arc;
+
+use catga_core::{Fault, FaultCode};
+use catga_host::BoxFuture;
+use catga_journal::Watermark;
+use catga_runtime::JournalServer;
+use catga_tape::{Store, TapeNode};
+
+/// Lets the runtime notice that the store of its tape has gone back.
+#[derive(Debug)]
+pub(super) struct TapeServer {
+    store: Arc<dyn Store>,
+    incarnation: u64,
+    attachments: Arc<Watermark>,
+}
+
+impl TapeServer {
+    pub(super) fn new(store: &Arc<dyn Store>, node: &TapeNode) -> Self {
+        let incarnation = node.journal.incarnation();
+        Self { store: Arc::clone(store), incarnation, attachments: Arc::clone(&node.attachments) }
+    }
+}
+
+impl JournalServer for TapeServer {
+    fn fingerprint(&self) -> BoxFuture<'_, Result<Option<String>, Fault>> {
+        Box::pin(async {
+            let found = self.store.fingerprint(self.incarnation).await;
+            found.map_err(|error| Fault::new(FaultCode::LogUnavailable, error.to_string()))
+        })
+    }
+
+    fn connections(&self) -> &Watermark {
+        &self.attachments
+    }
+}

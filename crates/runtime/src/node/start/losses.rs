@@ -1,0 +1,32 @@
+//! The stage of the start that notices a database that has gone back, before any work can reach another system.
+
+use std::sync::Arc;
+
+use catga_core::Fault;
+
+use super::Starting;
+use crate::command::Commands;
+use crate::command::hold::server_check::ServerCheck;
+use crate::maintenance::upgrades::stamped_keys;
+
+impl Starting {
+    pub(super) async fn notice_losses(&mut self, commands: &Arc<Commands>) -> Result<(), Fault> {
+        // An outdated release runs no work.
+        if commands.releases.outdated().is_some() {
+            return Ok(());
+        }
+        if let Some(server) = self.parts.server.take()
+            && let Some(checks) = ServerCheck::start(commands, server).await?
+        {
+            self.tasks.push(self.host.spawn("server-check", checks));
+        }
+        self.assembly.subscriptions.check_databases(commands).await?;
+
+        // The stamps are for the losses that nothing notices.
+        if !stamped_keys::try_to_mark(commands).await.is_ok_and(|is_marked| is_marked) {
+            let marking = stamped_keys::keep_trying(commands.clone());
+            self.tasks.push(self.host.spawn("stamped-keys", Box::pin(marking)));
+        }
+        Ok(())
+    }
+}
