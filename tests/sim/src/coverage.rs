@@ -258,6 +258,7 @@ impl Coverage {
             TotalOrder | Members | Liveness | Resources => true,
             Sagas | Timers | Completion => !self.workload.is_empty(),
             Views | Deliveries | Retention | Tenants => self.workload.wants(Feature::Accounts),
+            WholeValues => self.workload.wants(Feature::Releases),
             Leases => self.workload.wants(Feature::Leases),
             ExactlyOnce | Replies | Conflicts | Snapshots => {
                 self.workload.is_empty() || self.workload.wants(Feature::Accounts)

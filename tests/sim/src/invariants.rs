@@ -33,6 +33,7 @@ mod tenants;
 mod timers;
 mod total_order;
 mod views;
+mod whole_values;
 
 pub use self::evaluations::Evaluations;
 
@@ -73,6 +74,7 @@ pub(crate) use self::tenants::{check_locker, check_stranger, check_tenants, miss
 pub(crate) use self::timers::check_timers;
 pub(crate) use self::total_order::{AppliedEntries, RollingHashes, check_offsets_rise};
 pub(crate) use self::views::check_views;
+pub(crate) use self::whole_values::{check_refund, check_refunds, missing_booking};
 
 use crate::Violation;
 
@@ -118,11 +120,13 @@ pub enum Invariant {
     Leases,
     /// I23: no tenant sees or changes the data of another.
     Tenants,
+    /// I24: no release reads a stored value in part.
+    WholeValues,
 }
 
 impl Invariant {
     /// All invariants.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Durability,
         Self::ExactlyOnce,
         Self::TotalOrder,
@@ -142,6 +146,7 @@ impl Invariant {
         Self::Retention,
         Self::Leases,
         Self::Tenants,
+        Self::WholeValues,
     ];
 
     /// Number and name, as in tables and reports.
@@ -166,6 +171,7 @@ impl Invariant {
             Self::Retention => "I21 retention",
             Self::Leases => "I22 leases",
             Self::Tenants => "I23 tenants",
+            Self::WholeValues => "I24 whole values",
         }
     }
 

@@ -22,6 +22,7 @@ pub(crate) mod passes;
 pub(crate) mod pauses;
 pub(crate) mod program;
 pub(crate) mod reads;
+pub(crate) mod refunds;
 pub(crate) mod releases;
 pub(crate) mod requests;
 pub(crate) mod tenants;

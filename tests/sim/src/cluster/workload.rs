@@ -3,6 +3,7 @@
 
 mod backups;
 mod bucket;
+mod careless_release;
 mod contention;
 mod deployment;
 mod disturbance;

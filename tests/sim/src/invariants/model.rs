@@ -179,6 +179,9 @@ fn token_of(what: &Happened) -> Option<u64> {
         | Happened::Progressed(_)
         | Happened::Reacted(_)
         | Happened::Used(_)
+        | Happened::Granted { .. }
+        | Happened::Explained
+        | Happened::Booked(_)
         | Happened::Read(_) => None,
     }
 }

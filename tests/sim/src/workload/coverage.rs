@@ -79,6 +79,9 @@ cases! {
     PausedSaga: "paused sagas", Some(Releases);
     HandOver: "deliveries to a renamed subscriber", Some(Releases);
     Receipt: "events of new subscribers", Some(Releases);
+    PartialRefund: "events with a new field", Some(Releases);
+    RetiredField: "events with a retired field", Some(Releases);
+    RefusedRelease: "refused releases", Some(Releases);
     PagedEvent: "events read in pages", Some(History);
     LiveEvent: "events read live", Some(History);
     FormerState: "former states", Some(History);

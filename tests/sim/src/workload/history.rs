@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use catga::failures::{DeliveryFailed, SendFailed};
 use catga::{Message, Offset, RecordedEvent};
 use catga_core::NewEvent;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
@@ -17,6 +18,8 @@ use super::lockers::Used;
 use super::meters::Reading;
 use super::names::Toggled;
 use super::parcels::{Arrived, Departed, Handled, Move};
+use super::refunds::Booked;
+use super::refunds::second::{Explained, Granted};
 use super::releases::{first, second};
 
 /// An event of the workload.
@@ -41,6 +44,14 @@ pub(crate) enum Happened {
     Progressed(Progressed),
     Reacted(Reacted),
     Used(Used),
+    /// A refund, as either release has recorded it.
+    Granted {
+        ticket: u64,
+        cents: Option<u64>,
+        has_memo: bool,
+    },
+    Explained,
+    Booked(Booked),
 }
 
 /// An event by which Catga reports a last failure.
@@ -168,6 +179,14 @@ impl History {
     }
 }
 
+/// The fields that a granted refund has in either release.
+#[derive(Deserialize)]
+struct AnyGranted {
+    ticket: u64,
+    cents: Option<u64>,
+    memo: Option<String>,
+}
+
 /// Returns `None` for an event of Catga itself.
 fn decode(event: &NewEvent) -> Option<Happened> {
     fn payload<E: DeserializeOwned>(event: &NewEvent) -> E {
@@ -188,6 +207,12 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Progressed::NAME, _) => Happened::Progressed(payload(event)),
         (Reacted::NAME, _) => Happened::Reacted(payload(event)),
         (Used::NAME, _) => Happened::Used(payload(event)),
+        (Granted::NAME, _) => {
+            let AnyGranted { ticket, cents, memo } = payload(event);
+            Happened::Granted { ticket, cents, has_memo: memo.is_some() }
+        }
+        (Explained::NAME, _) => Happened::Explained,
+        (Booked::NAME, _) => Happened::Booked(payload(event)),
         (first::Paid::NAME, first::Paid::VERSION) => {
             let first::Paid { wallet, token, amount } = payload(event);
             Happened::Paid { wallet, token, cents: amount * 100, is_upcast: true }

@@ -17,8 +17,8 @@ use super::lockers::Lockers;
 use super::names::{HASHES, NAMES, Names, Register};
 use super::parcels::Parcels;
 use super::releases::{Release, first, second};
-use super::tenants;
 use super::world::World;
+use super::{refunds, tenants};
 
 /// The name of the queue and of the topic from which the inboxes take commands.
 pub(crate) const QUEUE: &str = "queued-changes";
@@ -50,6 +50,9 @@ pub(crate) fn add_to(
             entries: has_tables.then(|| wiring.table()),
         }),
     };
+    if world.has(Feature::Releases) {
+        builder = refunds::add_to(builder, world, release);
+    }
     if world.has(Feature::Guards) {
         builder = builder.service(move |wiring| match has_tables {
             true => Register::InTable(wiring.table()),

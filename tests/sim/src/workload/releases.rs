@@ -10,6 +10,8 @@
 //! | the attempts of an [export](super::exports) and of `announce` | 2 | 3 |
 //! | the subscribers of failures | only in a run without releases | `amends`, `complaints` |
 //! | the steps of an [order](super::fulfilment::service) | `quote`, `label`, `stamp`, `fax` | `price`, `stamp`, `label`, `survey` |
+//!
+//! The [refunds](super::refunds) have the changes that need no new version.
 
 pub(crate) mod first;
 pub(crate) mod second;

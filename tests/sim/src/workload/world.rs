@@ -53,6 +53,8 @@ pub(crate) struct World {
     pub(crate) copied_tables: CopiedTables,
     /// Whether the operator has retried a dead letter of a table.
     pub(crate) has_retried_rows: AtomicBool,
+    /// Whether a machine that starts now gets the [careless](super::refunds::careless) release.
+    pub(crate) is_release_careless: AtomicBool,
     /// Whether the mail server and the databases reject some changes, which then become dead letters.
     is_picky: AtomicBool,
 }
@@ -78,6 +80,7 @@ impl World {
             exports: Mutex::default(),
             copied_tables: CopiedTables::default(),
             has_retried_rows: AtomicBool::new(false),
+            is_release_careless: AtomicBool::new(false),
             is_picky: AtomicBool::new(host.random().is_multiple_of(2)),
         }
     }

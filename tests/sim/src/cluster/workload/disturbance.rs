@@ -14,7 +14,7 @@ use fastrand::Rng;
 use super::bucket::BucketFault;
 use super::deployment::Rollout;
 use super::file_faults::FileFaults;
-use super::{WorkloadRun, contention};
+use super::{WorkloadRun, careless_release, contention};
 use crate::cluster::builds::Builds;
 use crate::cluster::machine::Machine;
 use crate::cluster::nemesis::{Kinds, Nemesis};
@@ -77,7 +77,13 @@ impl<'a> Disturbance<'a> {
             let offset = deployment.world.history.lock().last_offset();
             deployment.view_excuses.lock().note_rollout(offset);
         }
-        self.run.start_all().await
+        self.run.start_all().await?;
+        if deployment.world.has(Feature::Releases) && self.rng.bool() {
+            let machines = self.run.simulation.machines_in_use();
+            let machine = &machines[self.rng.usize(..machines.len())];
+            Box::pin(careless_release::deploy(self.run, machine)).await?;
+        }
+        Ok(())
     }
 
     fn nemesis(&mut self) -> Nemesis<'a> {

@@ -19,9 +19,9 @@ use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, ParcelWork, SERVE_WAIT, check_appends, check_delivery_order,
     check_failures, check_history_of, check_model, check_no_secret, check_order, check_people,
-    check_refusals, check_repeated, check_steps, check_tenants, check_tickets, check_timers,
-    check_views, missing_delivery, missing_effect, missing_reaction, missing_receipt,
-    missing_reminder, open_work, unexplained_finding,
+    check_refunds, check_refusals, check_repeated, check_steps, check_tenants, check_tickets,
+    check_timers, check_views, missing_booking, missing_delivery, missing_effect, missing_reaction,
+    missing_receipt, missing_reminder, open_work, unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;
@@ -176,6 +176,9 @@ impl Inspection<'_> {
         if let Some(booking) = missing_reminder(&history) {
             return Err(format!("the job of {booking:?} has not run for its tenant"));
         }
+        if let Some(missing) = missing_booking(&history) {
+            return Err(missing);
+        }
         let is_due = |fact| matches!(fact, Fact::Scheduled(at) if at >= second);
         if world.has(Feature::Schedules) && !history.facts().iter().any(|it| is_due(it.fact)) {
             return Err("the schedule does not fire".to_owned());
@@ -270,6 +273,7 @@ impl Inspection<'_> {
         let (readers, history) = (self.readers(), world.history.lock());
         let (facts, mut coverage) = (history.facts(), crate::Coverage::default());
         check_model(&history, &self.answers.requests, &mut coverage)?;
+        check_refunds(&history, &mut coverage)?;
         check_appends(&history, &self.answers.appends, self.kept(), &mut coverage)?;
         for Reader { name, tokens, may_repeat, is_ordered, .. } in &readers {
             check_delivery_order(

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use catga_host::Host;
 use fastrand::Rng;
-use futures_util::future::{join, join_all, join5};
+use futures_util::future::{join, join_all, join3, join5};
 
 use super::backups::{self, MadeBackup};
 use super::{WorkloadRun, contention, listings};
-use crate::invariants::{AnsweredAppend, check_locker};
+use crate::invariants::{AnsweredAppend, check_locker, check_refund};
 use crate::workload::exports;
 use crate::workload::features::{Feature, Features};
 use crate::workload::fulfilment::client::{AnsweredOrder, FulfilmentClient};
@@ -37,6 +37,9 @@ const EXPORT_INTERVAL_MS: u64 = 300;
 
 /// The time between two lockers that both tenants want.
 const LOCKER_INTERVAL_MS: u64 = 1_000;
+
+/// The time between two refunds.
+const REFUND_INTERVAL_MS: u64 = 250;
 
 const BACKUPS: usize = 3;
 
@@ -128,7 +131,7 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         })
     });
     let sends = join(alarms, join_all(exports));
-    let checked = join(lists, use_lockers(run, ticks));
+    let checked = join3(lists, use_lockers(run, ticks), ask_for_refunds(run, ticks));
     let unanswered = join5(sends, pauses, contenders, parcels, checked);
     let appends = count(Feature::Appends, ms / CONTEST_INTERVAL_MS).flat_map(|pair| {
         let at = ticks.mul_f64(rng.f64());
@@ -166,6 +169,22 @@ async fn use_lockers(run: WorkloadRun<'_>, ticks: Duration) {
                     world.oracle.report_violation(violation);
                 }
             })
+        })
+    });
+    join_all(clients).await;
+}
+
+async fn ask_for_refunds(run: WorkloadRun<'_>, ticks: Duration) {
+    let world = run.world();
+    if !world.has(Feature::Releases) {
+        return;
+    }
+    let clients = (0..ticks.as_millis() as u64 / REFUND_INTERVAL_MS).map(|ticket| {
+        Box::pin(async move {
+            world.host.sleep(Duration::from_millis(ticket * REFUND_INTERVAL_MS)).await;
+            if let Err(violation) = check_refund(ticket, run.nodes(), world).await {
+                world.oracle.report_violation(violation);
+            }
         })
     });
     join_all(clients).await;
