@@ -1,6 +1,7 @@
 //! Startup time, idle resources, program size and build time of a single-process node.
 
 mod code_size;
+mod event_types;
 #[cfg(feature = "backends")]
 pub(crate) mod function;
 mod new_program;
@@ -14,12 +15,15 @@ use self::program::ServiceProcess;
 /// Runs the benchmark.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let rows = [of_example(options)?, new_program::rows(options)?].concat();
-    let goals = goals(&rows);
+    let mut goals = goals(&rows);
+    let rows = [rows, event_types::rows(options)?].concat();
+    goals.extend(event_types::goal(&rows));
     #[cfg(feature = "backends")]
     let rows = [rows, function::rows(options)?].concat();
     let notes = vec![
         "The order service of the examples, in one process, in release. Its size is without symbols.".to_owned(),
         "new: the program of `catga new`, in debug. `own` are the crates of Catga and the program.".to_owned(),
+        "types: from exec to a started node on disk, whose 1,000 events are of that many types.".to_owned(),
         format!("The programs are those of {}.", build::clone()?.display()),
         "function: this program without a disk, from exec to the first acknowledged order. A `client` calls an \
          application over NATS, and a `member` has the journal in JetStream."
