@@ -29,7 +29,8 @@ use catga_core::{Answer, EventMeta, Failure, Fault, IndexName, StreamKey, Stream
 /// ```
 ///
 /// Values and owners are compared by their text, so normalize a value first. A tuple such as `&(tenant, email)` is
-/// unique within its tenant. A node reports `index-mixed` if the values differ in their number of parts.
+/// unique within its tenant. All values must have the same number of parts, unless the index is
+/// [mixed](crate::Builder::mixed_index).
 ///
 /// Values and owners are stored unencrypted for ever: for personal data, claim its
 /// [hash](crate::BlindIndex).

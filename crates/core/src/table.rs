@@ -63,7 +63,7 @@ pub trait TableProjection: 'static {
     const FOLDS_HASH: u64 = 0;
     /// The hash of each fold, by which a node notices a change beside a new fold. Empty if unknown.
     const FOLD_HASHES: &'static [u64] = &[];
-    /// The id of a finding `view-unproven` that a programmer has checked and accepts.
+    /// The ids, separated by spaces, of the refusals and warnings that a programmer has checked and accepts.
     const ACCEPT: &'static str = "";
     /// False if it is complete without forgotten events, since the last event of a stream replaces the earlier ones.
     /// Otherwise its reads fail once it has missed such an event.

@@ -12,6 +12,7 @@ use crate::log::registry::Registry;
 use crate::server::Server;
 use crate::tables::readers::Readers;
 use crate::tables::store::PostgresTableStore;
+use crate::tables::stored_places;
 use crate::{PostgresCommands, log};
 
 /// The environment variable with the URL.
@@ -161,6 +162,17 @@ impl TableBackend for Postgres {
         Box::pin(async move {
             let store = PostgresTableStore::open(self.readers()?, &place).await?;
             Ok(store as Arc<dyn TableStore>)
+        })
+    }
+
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        Box::pin(async move {
+            let readers = self.readers()?;
+            let session = readers.server.connect().await?;
+            stored_places(&session, place, &readers.server.location).await
         })
     }
 }

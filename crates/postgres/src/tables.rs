@@ -13,4 +13,4 @@ mod query;
 mod schema;
 mod writer;
 
-pub(crate) use self::schema::quoted;
+pub(crate) use self::schema::{quoted, stored_places};

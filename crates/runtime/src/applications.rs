@@ -46,6 +46,8 @@ pub use self::imports::lost_jobs::{LostBy, LostJob};
 pub use self::imports::resume::Lost;
 pub(crate) use self::metrics::ApplicationMetrics;
 use self::shards::OwnShard;
+use crate::StartFault;
+use crate::base::context::NodeContext;
 use crate::calls::Links;
 use crate::node::NodeInner;
 
@@ -74,6 +76,16 @@ impl Applications {
     /// The links through which requests are sent, one for each imported application.
     pub(crate) fn links(&self) -> Links {
         Links(self.imports.iter().map(|import| import.link.clone()).collect())
+    }
+
+    /// Returns why the imports must not start.
+    pub(crate) async fn check_at_start(&self, node: &NodeContext) -> Vec<StartFault> {
+        let copiers: Vec<_> =
+            self.imports.iter().filter_map(|import| import.copy.clone()).collect();
+        // Each check may wait for a source, and there may be many shards.
+        let checks: Vec<_> = copiers.iter().map(|copier| copier.check_at_start(node)).collect();
+        let results = futures_util::future::join_all(checks).await;
+        results.into_iter().filter_map(Result::err).collect()
     }
 
     /// True if this node belongs to a shard, and no key leads the program's `command` to one of its shards.

@@ -10,8 +10,9 @@ use crate::store::SqliteStore;
 /// Stores each table in an SQLite database of its own, in the directory `tables` of the node's data. A node without
 /// data on disk has them in memory.
 ///
-/// The file of the table `sales` is `sales.VERSION-INCARNATION.db`. It may be removed while the node is stopped: the
-/// next start makes it again. A damaged file is replaced at the start, and kept as `….damaged`.
+/// The file of the table `sales` is `sales.VERSION-INCARNATION.db`, and that of its second rebuild
+/// `sales.VERSION-INCARNATION-2.db`. It may be removed while the node is stopped: the next start makes it again. A
+/// damaged file is replaced at the start, and kept as `….damaged`.
 ///
 /// Temporary tables and attached files are not available after a restart. A file of up to 16 MiB is checked against its
 /// checksum at the start, and each file in the background.
@@ -26,9 +27,25 @@ impl TableBackend for Sqlite {
         Box::pin(ready(open(&place).map(|store| Arc::new(store) as Arc<dyn TableStore>)))
     }
 
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        Box::pin(ready(stored(place)))
+    }
+
     fn copies(&self) -> Option<&dyn TableCopies> {
         Some(self)
     }
+}
+
+fn stored(place: &TablePlace) -> Result<Vec<TablePlace>, TableError> {
+    let Some(dir) = &place.dir else { return Ok(Vec::new()) };
+    let files = TableFiles::new(dir, place);
+    files.create_dir()?;
+    let mut places = files.list()?;
+    places.retain(|other| other.incarnation == place.incarnation);
+    Ok(places)
 }
 
 fn open(place: &TablePlace) -> Result<SqliteStore, TableError> {
@@ -47,6 +64,9 @@ fn open(place: &TablePlace) -> Result<SqliteStore, TableError> {
         }
         opened => opened?,
     };
-    files.remove_superseded(store.created_ms()?, place.now_ms);
+    // An empty table supersedes nothing: the start that has created it may have been refused.
+    if store.has_folded()? {
+        files.remove_superseded(store.created_ms()?, place.now_ms);
+    }
     Ok(store)
 }

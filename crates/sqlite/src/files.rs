@@ -15,20 +15,30 @@ const BESIDE: [&str; 2] = ["-wal", "-shm"];
 /// The files of one table in a directory. Uses `std::fs` rather than the host's files, since SQLite does its own I/O.
 pub(crate) struct TableFiles<'a> {
     dir: &'a Path,
-    name: &'a str,
-    version: u32,
-    incarnation: u64,
+    place: &'a TablePlace,
 }
 
 impl<'a> TableFiles<'a> {
-    pub(crate) fn new(dir: &'a Path, place: &TablePlace) -> Self {
-        let TablePlace { name, version, incarnation, .. } = *place;
-        Self { dir, name, version, incarnation }
+    pub(crate) fn new(dir: &'a Path, place: &'a TablePlace) -> Self {
+        Self { dir, place }
     }
 
-    /// The file of this version and incarnation.
+    /// The file of this version, incarnation and rebuild.
     pub(crate) fn path(&self) -> PathBuf {
-        self.dir.join(format!("{}.{}-{:x}.db", self.name, self.version, self.incarnation))
+        let TablePlace { name, version, incarnation, rebuild, .. } = self.place;
+        let suffix = if *rebuild == 0 { String::new() } else { format!("-{rebuild}") };
+        self.dir.join(format!("{name}.{version}-{incarnation:x}{suffix}.db"))
+    }
+
+    /// The places of all files of this table, whatever their version, incarnation and rebuild.
+    pub(crate) fn list(&self) -> Result<Vec<TablePlace>, TableError> {
+        let failed = |error| unavailable(self.dir, &error);
+        let mut places = Vec::new();
+        for entry in fs::read_dir(self.dir).map_err(failed)? {
+            let file = entry.map_err(failed)?.file_name();
+            places.extend(file.to_str().and_then(|file| self.parse(file)));
+        }
+        Ok(places)
     }
 
     pub(crate) fn create_dir(&self) -> Result<(), TableError> {
@@ -62,15 +72,13 @@ impl<'a> TableFiles<'a> {
     /// Removes the files of former versions, a week after both their last write and `created_ms`, the creation of this
     /// version. Files of other incarnations stay: another node may have been started on a copy of the directory.
     pub(crate) fn remove_superseded(&self, created_ms: u64, now_ms: u64) {
-        let Ok(entries) = fs::read_dir(self.dir) else { return };
-        let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        for name in names {
-            let Some((version, incarnation)) = self.parse(&name) else { continue };
-            let file = self.dir.join(&name);
-            if incarnation != self.incarnation {
+        let own = self.place;
+        for other in self.list().unwrap_or_default() {
+            let file = TableFiles::new(self.dir, &other).path();
+            if other.incarnation != own.incarnation {
                 let file = file.display();
                 tracing::info!(%file, "this table belongs to another incarnation of the journal; remove it by hand");
-            } else if version < self.version
+            } else if (other.version, other.rebuild) < (own.version, own.rebuild)
                 && now_ms >= created_ms.max(written_ms(&file)).saturating_add(KEPT_MS)
             {
                 match self.remove(&file) {
@@ -85,11 +93,16 @@ impl<'a> TableFiles<'a> {
         }
     }
 
-    /// The version and the incarnation in the name of a file of this table.
-    fn parse(&self, file: &str) -> Option<(u32, u64)> {
-        let stem = file.strip_suffix(".db")?.strip_prefix(self.name)?.strip_prefix('.')?;
-        let (version, incarnation) = stem.split_once('-')?;
-        Some((version.parse().ok()?, u64::from_str_radix(incarnation, 16).ok()?))
+    /// The place that the name of a file of this table stands for.
+    fn parse(&self, file: &str) -> Option<TablePlace> {
+        let stem = file.strip_suffix(".db")?.strip_prefix(self.place.name)?.strip_prefix('.')?;
+        let (version, rest) = stem.split_once('-')?;
+        let (incarnation, rebuild) = rest.split_once('-').unwrap_or((rest, "0"));
+        let mut place = self.place.clone();
+        place.version = version.parse().ok()?;
+        place.incarnation = u64::from_str_radix(incarnation, 16).ok()?;
+        place.rebuild = rebuild.parse().ok()?;
+        Some(place)
     }
 }
 

@@ -126,6 +126,10 @@ impl SqliteStore {
         created.map(|created| created.try_into().unwrap_or_default())
     }
 
+    pub(crate) fn has_folded(&self) -> Result<bool, TableError> {
+        Ok(self.progress("select position from catga_progress where name = ?1")? > 0)
+    }
+
     fn progress(&self, select: &str) -> Result<i64, TableError> {
         self.scrub.check()?;
         let value = self.writer.lock().query_row(select, [self.name], |row| row.get(0));

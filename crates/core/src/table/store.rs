@@ -23,6 +23,19 @@ pub trait TableBackend: fmt::Debug + Send + Sync + 'static {
     /// the schema is invalid.
     fn open(&self, place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>>;
 
+    /// Lists the stored tables that differ from `place` at most in their version and their
+    /// [`rebuild`](TablePlace::rebuild). May block, as [`open`](Self::open).
+    ///
+    /// # Errors
+    /// When the database cannot be read.
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        let _ = place;
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+
     /// Copies its tables. Without that, they are in no backup, and no node fetches them from a member.
     fn copies(&self) -> Option<&dyn TableCopies> {
         None
@@ -163,8 +176,8 @@ pub trait TableStore: fmt::Debug + Send + Sync + 'static {
 
 /// The identity, the schema and the location of a table.
 ///
-/// Each version of a table and each incarnation of the journal has its own place, which is filled alongside the old
-/// ones.
+/// Each version of a table, each rebuild of a version and each incarnation of the journal has its own place, which is
+/// filled alongside the old ones.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TablePlace {
@@ -172,6 +185,8 @@ pub struct TablePlace {
     pub name: &'static str,
     /// The version of its folds and its schema.
     pub version: u32,
+    /// How often this version was rebuilt, as after a change of a fold.
+    pub rebuild: u32,
     /// The incarnation of the journal.
     pub incarnation: u64,
     /// The statements that create it.
@@ -190,6 +205,7 @@ impl TablePlace {
         Self {
             name,
             version,
+            rebuild: 0,
             incarnation,
             schema,
             dir: None,

@@ -42,6 +42,27 @@ impl WholeBackup {
     }
 }
 
+/// A file of a table in a data directory, such as `sales.1-7f-2.db` for the second rebuild in the incarnation `7f`.
+struct TableFile<'a> {
+    /// The name and the version of the table.
+    stem: &'a str,
+    rebuild: u32,
+    extension: &'a str,
+}
+
+impl<'a> TableFile<'a> {
+    fn parse(file: &'a str, incarnation: u64) -> Option<Self> {
+        let (rest, extension) = file.rsplit_once('.')?;
+        let (stem, suffix) = rest.rsplit_once(&format!("-{incarnation:x}"))?;
+        let rebuild = if suffix.is_empty() { 0 } else { suffix.strip_prefix('-')?.parse().ok()? };
+        ["db", "db-wal"].contains(&extension).then_some(Self { stem, rebuild, extension })
+    }
+
+    fn supersedes(&self, other: &Self) -> bool {
+        self.stem == other.stem && self.rebuild > other.rebuild
+    }
+}
+
 impl Backups {
     /// Attaches all views of the stopped node in `data_dir`, whose journal is `incarnation`. Only its program knows
     /// which of them need forgotten events. Blocks.
@@ -54,19 +75,25 @@ impl Backups {
         data_dir: &Path,
         incarnation: u64,
     ) -> Result<Self, SegmentError> {
-        let own_table = format!("-{incarnation:x}.db");
         let mut taken = Vec::new();
         // Of two views with one name, the node's own is taken.
         for part in ["views", "tables", WholeBackup::VIEWS_DIR] {
             let (dir, earlier) = (data_dir.join(part), taken.len());
-            for file in list_if_found(files, &dir).at(&dir)? {
-                let name = file.replace(&own_table, ".db");
+            let listed = list_if_found(files, &dir).at(&dir)?;
+            let tables: Vec<_> =
+                listed.iter().filter_map(|file| TableFile::parse(file, incarnation)).collect();
+            for file in &listed {
+                let name = match TableFile::parse(file, incarnation) {
+                    Some(table) if tables.iter().any(|other| other.supersedes(&table)) => continue,
+                    Some(table) => format!("{}.{}", table.stem, table.extension),
+                    None => file.clone(),
+                };
                 let Some((view, extension)) = name.rsplit_once('.') else { continue };
                 if ["view", "view-proof", "db", "db-wal"].contains(&extension)
-                    && (part != "tables" || name != file)
+                    && (part != "tables" || name != *file)
                     && !taken[..earlier].contains(&view.to_owned())
                 {
-                    let path = dir.join(&file);
+                    let path = dir.join(file);
                     taken.push(view.to_owned());
                     self = self.attach(name, files.open(&path, Open::Read).at(&path)?);
                 }

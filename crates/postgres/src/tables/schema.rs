@@ -8,7 +8,7 @@ mod open;
 mod scope;
 
 pub(crate) use self::current::CurrentSchema;
-pub(crate) use self::former::remove_former;
+pub(crate) use self::former::{remove_former, stored_places};
 pub(crate) use self::name::{quoted, schema_name};
 pub(crate) use self::open::open;
 pub(crate) use self::scope::Scope;

@@ -104,6 +104,16 @@ pub enum StartFault {
         /// Why the table could not be opened.
         reason: String,
     },
+    /// A projection or a table would be replaced by a less complete one, or would keep what other code has folded.
+    #[error("the {kind} `{name}` {reason}")]
+    ReadModel {
+        /// `projection` or `table`.
+        kind: &'static str,
+        /// Its name.
+        name: &'static str,
+        /// What would be lost, and how to go on.
+        reason: String,
+    },
     /// An outbox or an inbox is configured wrongly.
     #[error("the bridge `{name}` is invalid: {reason}")]
     Bridge {

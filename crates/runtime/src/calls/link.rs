@@ -75,6 +75,10 @@ pub(crate) struct Link {
     transport: Arc<dyn CallTransport>,
     /// For each event type that the import copies from the callee into this journal, its current and former names.
     pub(crate) copied: Vec<&'static [&'static str]>,
+    /// For each event type that both applications record for themselves, its current and former names.
+    pub(crate) recorded_by_both: Vec<&'static [&'static str]>,
+    /// Why the program's calls must wait: after the move of a module, one side misses events of the other.
+    pub(crate) objection: Mutex<Option<Fault>>,
     /// Set if the import copies events `.from_now()`: the stream that records how far the callee's events are copied.
     first_read: Option<StreamName>,
     /// The limits on open and waiting calls, separately for each [`CallKind`].
@@ -136,6 +140,8 @@ impl Link {
             shard: None,
             transport,
             copied,
+            recorded_by_both: Vec::new(),
+            objection: Mutex::default(),
             first_read,
             waiting_callers: Semaphore::new(OPEN_MAX / 2),
             probing: Semaphore::new(PROBING_MAX),
@@ -239,13 +245,41 @@ impl Link {
         repeat: Repeat,
         within: Duration,
     ) -> BoxFuture<'a, Result<Bytes, Fault>> {
+        Box::pin(async move { self.body_of(self.call(calls, request, repeat, within).await) })
+    }
+
+    /// As [`reply`](Self::reply), for a node that is still starting. The caller must ensure that the journal is not a
+    /// restored one that awaits `resume`.
+    pub(crate) fn reply_at_start<'a>(
+        &'a self,
+        node: &'a NodeContext,
+        mut request: CallRequest,
+        repeat: Repeat,
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
         Box::pin(async move {
-            match self.call(calls, request, repeat, within).await.said {
-                Said::Reply(body) => Ok(body),
-                Said::Fault(fault) => Err(fault),
-                other => Err(self.unreadable(&format_args!("it is {other:?}"))),
-            }
+            self.name_shard(&mut request);
+            let plan = CallPlan { kind: CallKind::of(&request), repeat, within };
+            let mut attempts = Attempts::default();
+            let answer = attempts.make(self, node, request, plan).await;
+            self.body_of(self.conclude(answer, attempts, repeat, node))
         })
+    }
+
+    fn body_of(&self, answer: CallAnswer) -> Result<Bytes, Fault> {
+        match answer.said {
+            Said::Reply(body) => Ok(body),
+            Said::Fault(fault) => Err(fault),
+            other => Err(self.unreadable(&format_args!("it is {other:?}"))),
+        }
+    }
+
+    /// Names the intended shard, so that the callee can refuse a query that has reached the wrong one.
+    fn name_shard(&self, request: &mut CallRequest) {
+        if let Some(shard) = &self.shard {
+            request.headers.set(header::SHARD, &self.application);
+            request.headers.set(header::SHARDS, shard.placement.applications.len());
+        }
     }
 
     pub(crate) fn unreadable(&self, why: &dyn std::fmt::Display) -> Fault {
@@ -266,19 +300,18 @@ impl Link {
         if let Err(fault) = check_resumed(&calls.scheduler).await {
             return fault.into();
         }
-        // Name the intended shard, so that the callee can refuse a query that has reached the wrong one. A command
-        // needs no such header, since the callee computes the shard from the command's key.
-        if let Some(shard) = &self.shard
-            && repeat != Repeat::Command
-        {
-            request.headers.set(header::SHARD, &self.application);
-            request.headers.set(header::SHARDS, shard.placement.applications.len());
+        let is_counted = !request.name.starts_with("catga.");
+        if is_counted && let Some(objection) = self.objection.lock().clone() {
+            return objection.into();
+        }
+        // The callee computes the shard of a command from its key.
+        if repeat != Repeat::Command {
+            self.name_shard(&mut request);
         }
 
         let node = &calls.node;
         let plan = CallPlan { kind: CallKind::of(&request), repeat, within };
         let mut attempts = Attempts::default();
-        let is_counted = !request.name.starts_with("catga.");
         let (_permit, within) = match self.admit(calls, &request, plan).await {
             Ok(admitted) => admitted,
             Err(fault) => {

@@ -1,4 +1,4 @@
-//! Detects when a release renames one of the program's unique or blind indexes, or changes the form of its values.
+//! Refuses a release that renames one of the program's unique or blind indexes, or changes the form of its values.
 //!
 //! A unique index reserves values, such as e-mail addresses. A blind index finds people by a hash of a personal value.
 //! Under a new name an index is empty, so a rename would free all reserved values or hide all people. The journal
@@ -18,7 +18,6 @@ use catga_engine::RecordWrite;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;
-use crate::{Finding, FindingCode};
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
@@ -90,16 +89,13 @@ pub(crate) struct Indexes {
     /// Each index's record value, as last read. The records are read when the node starts, and again at each use of an
     /// index whose record was missing or empty.
     recorded: Mutex<BTreeMap<Index, Bytes>>,
-    /// The indexes that the program has tried to use without declaring them. They are reported as findings. The fault
-    /// that refuses such a use might go unnoticed, since its text may be withheld from the log.
-    used_undeclared: Mutex<BTreeSet<Index>>,
     /// The indexes that have a record and have passed [`admit`](Self::admit). They cannot fail that check later, so
     /// further uses skip it.
     admitted: Mutex<Vec<IndexName>>,
 }
 
 impl Indexes {
-    /// Reads the records of all indexes, and logs an error for each recorded index that is not `declared`.
+    /// Reads the records of all indexes.
     pub(super) async fn open(
         node: Arc<NodeContext>,
         declared: &[IndexName],
@@ -110,14 +106,10 @@ impl Indexes {
             mixed: mixed.copied().map(Index::from).collect(),
             declared: declared.iter().copied().map(Index::from).collect(),
             recorded: Mutex::default(),
-            used_undeclared: Mutex::default(),
             admitted: Mutex::default(),
         };
 
         indexes.read_records().await?;
-        for finding in indexes.findings() {
-            tracing::error!("{finding}");
-        }
         Ok(indexes)
     }
 
@@ -127,7 +119,7 @@ impl Indexes {
     /// that condition, and [writes the record](Self::records_for).
     ///
     /// # Errors
-    /// When the index is undeclared or may be a renamed one, or the records cannot be read.
+    /// When the index may be a renamed one, its values have another number of parts, or the records cannot be read.
     pub(super) async fn admit(&self, name: IndexName) -> Result<Option<Condition>, Fault> {
         if self.admitted.lock().contains(&name) {
             return Ok(None);
@@ -136,9 +128,7 @@ impl Indexes {
         let index = Index::from(name);
         let last_change = StreamName::from_stored(LAST_CHANGE);
         let mut last_change_offset = None;
-        // Read the journal only while the index's number of parts is unknown, since a recorded number never changes. A
-        // `name` with the wrong number of parts never enters `admitted`, and so gets here at each use. It then only
-        // renews the warning below, without a read.
+        // Read the journal only while the index's number of parts is unknown, since a recorded number never changes.
         let are_parts_unknown = self.recorded.lock().get(&index).is_none_or(Bytes::is_empty);
         if are_parts_unknown {
             // Read `LAST_CHANGE` before the list of indexes. If another effect records an index that the list misses,
@@ -148,35 +138,21 @@ impl Indexes {
             self.read_records().await?;
         }
 
-        if !self.declared.contains(&index) {
-            self.used_undeclared.lock().insert(index.clone());
-        }
-        // Skip the check if the program declares no indexes at all. Declaring them is optional.
-        if !self.declared.is_empty() {
-            self.check_declarations(&index)?;
-        }
+        self.check_declarations(&index).map_err(Fault::internal)?;
 
         let record_value = self.recorded.lock().get(&index).cloned().unwrap_or_default();
         let Some(&recorded_parts) = record_value.first() else {
             return Ok(Some(Condition::RecordAt { key: last_change, offset: last_change_offset }));
         };
-        if name.parts() == Some(recorded_parts) || self.mixed.contains(&index) {
-            self.admitted.lock().push(name);
-        } else {
-            self.warn_of_mixed_values(&index, recorded_parts);
+        if name.parts() != Some(recorded_parts) && !self.mixed.contains(&index) {
+            return Err(Fault::internal(format!(
+                "the number of parts of the values of `{index}` is {recorded_parts}, and a value with another number \
+                 matches none of them. Restore their form, or use a new index. If both forms are meant, add \
+                 `.mixed_index({index})` to the builder"
+            )));
         }
+        self.admitted.lock().push(name);
         Ok(None)
-    }
-
-    /// Warns that a value has the wrong number of parts. `parts` is the number that is recorded for `index`.
-    fn warn_of_mixed_values(&self, index: &Index, parts: u8) {
-        let message = format!(
-            "the number of parts of the values of `{index}` is {parts}, and a value with another number matches none \
-             of them. Restore their form, or use a new index. If both forms are meant, add `.mixed_index({index})` \
-             to the builder"
-        );
-        let finding = FindingCode::IndexMixed.finding(&message).with("index", &index.name);
-        self.node.findings.warn(finding);
     }
 
     /// The records that an effect writes when it is the first to use `indexes`.
@@ -192,45 +168,30 @@ impl Indexes {
         index_records.chain([last_change]).collect()
     }
 
-    /// One finding for each index that has been used but is not declared on this node.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        let finding = |index: &Index| {
-            let message = format!(
-                "the index `{index}` has been used, and this node does not declare it. If it was changed, restore \
-                 it: a changed index is empty. Otherwise add `.index({index})` to the builder, also if it is no \
-                 longer used"
-            );
-            FindingCode::IndexUndeclared
-                .finding(message)
-                .with("index", &index.name)
-                .with("kind", &index.kind)
-        };
-
-        let mut used = self.used_undeclared.lock().clone();
-        used.extend(self.recorded.lock().keys().cloned());
-        used.difference(&self.declared).map(finding).collect()
-    }
-
-    /// Refuses an index that is not declared, or that looks like the result of a rename.
+    /// Refuses an index that has no record yet and may be the result of a rename.
     ///
-    /// An index looks renamed if it has no record yet, while the journal has the record of an undeclared index of the
-    /// same sort: both are unique, or both are blind.
-    fn check_declarations(&self, index: &Index) -> Result<(), Fault> {
-        if !self.declared.contains(index) {
-            return Err(Fault::internal(format!(
+    /// It may be one if the journal has the record of an undeclared index of the same sort: both are unique, or both
+    /// are blind. It may also be one if the program declares only other indexes, such as the former name.
+    fn check_declarations(&self, index: &Index) -> Result<(), String> {
+        let recorded = self.recorded.lock();
+        if recorded.contains_key(index) {
+            return Ok(());
+        }
+        if !self.declared.is_empty() && !self.declared.contains(index) {
+            return Err(format!(
                 "the index `{index}` is not declared. Use a declared one, or add `.index({index})` to the builder"
-            )));
+            ));
         }
 
-        let recorded = self.recorded.lock();
         let mut undeclared = recorded.keys().filter(|other| !self.declared.contains(other));
-        match undeclared.find(|other| other.is_unique() == index.is_unique()) {
-            Some(former) if !recorded.contains_key(index) => Err(Fault::internal(format!(
-                "the index `{index}` is new, and the journal's `{former}` is not declared. If they are one index, \
-                 restore the former. Otherwise add `.index({former})` to the builder"
-            ))),
-            _ => Ok(()),
-        }
+        let Some(former) = undeclared.find(|other| other.is_unique() == index.is_unique()) else {
+            return Ok(());
+        };
+        Err(format!(
+            "the index `{index}` is new, and the journal's `{former}` is not declared. If they are one index, restore \
+             the former. Otherwise add `.index({former})` to the builder, also if it is no longer used, and declare \
+             the new one too"
+        ))
     }
 
     /// Reads the records of all indexes from the journal into `recorded`.

@@ -33,7 +33,6 @@ impl Part for DeclaredNames<'_> {
         if let Some(collisions) = commands.releases.name_collisions.get() {
             found.extend(collisions.findings());
         }
-        found.extend(commands.indexes.findings());
     }
 }
 

@@ -337,10 +337,9 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex), so that the node notices if a release renames it.
     ///
-    /// If the journal has an index that the node does not declare, the node reports the finding `index-undeclared`.
-    /// While that finding lasts, the first use of a new index of the same sort (unique or blind) fails with a fault.
-    /// The new index may be the old one under another name, and it would start out empty. Using an undeclared index
-    /// also fails, unless the node declares no index at all.
+    /// A new index is refused while the journal has one of the same sort (unique or blind) that the node does not
+    /// declare. The new index may be the old one under another name, and it would start out empty. So keep the
+    /// declaration of an index that the program no longer uses.
     ///
     /// ```
     /// # use catga::prelude::*;

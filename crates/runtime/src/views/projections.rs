@@ -39,19 +39,20 @@ mod restoring;
 mod stored_state;
 pub(crate) mod view_store;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Fault, Offset, Position, Quarantined};
 use catga_host::{Host, Task, timeout};
 use catga_journal::Journal;
 use catga_journal::observed::Threshold;
+use parking_lot::Mutex;
 
 pub(crate) use self::copies::ProjectionFiles;
 pub(crate) use self::projector::Projector;
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::history::is_retried_read;
-use crate::{Finding, FindingCode, ProjectionStatus, ViewStore};
+use crate::{Finding, FindingCode, ProjectionStatus, StartFault, ViewStore};
 
 /// How many events one read from the journal asks for.
 const PAGE: usize = 512;
@@ -82,26 +83,26 @@ pub(crate) fn is_outage_of_reads(fault: &Fault) -> bool {
 
 /// Restores all `projectors` from their checkpoints in `store`. Called before the projectors begin to fold.
 ///
-/// Each projector gets a thread, since reading a checkpoint blocks. If several fail, this returns the first fault.
+/// Each projector gets a thread, since reading a checkpoint blocks. Returns why the node must not start.
 pub(crate) async fn resume(
     projectors: &[Projector],
     host: &Arc<dyn Host>,
     store: &ViewStore,
     journal: &Arc<dyn Journal>,
-) -> Result<(), Fault> {
+) -> Vec<StartFault> {
     let mut tasks = Vec::new();
-    let first_fault = Arc::new(OnceLock::new());
+    let faults = Arc::new(Mutex::new(Vec::new()));
     for projector in projectors {
         let projector = projector.clone();
         let store = store.clone();
         let journal = journal.clone();
         let task_host = host.clone();
-        let first_fault = first_fault.clone();
+        let faults = faults.clone();
         let task = async move {
             // Hash the executable here, on the spawned thread, since that may have to read the whole file.
             let build = task_host.executable_hash();
             if let Err(fault) = projector.resume(store, journal, build).await {
-                first_fault.get_or_init(|| fault);
+                faults.lock().push(fault);
             }
         };
         tasks.push(host.spawn_thread("resume", Box::pin(task)));
@@ -120,7 +121,20 @@ pub(crate) async fn resume(
     for task in tasks {
         task.await;
     }
-    first_fault.get().cloned().map_or(Ok(()), Err)
+    std::mem::take(&mut *faults.lock())
+}
+
+/// Stores the proofs of the checkpoints that [`resume`] has restored, once no view can refuse the start.
+pub(crate) async fn store_proofs(projectors: &[Projector], host: &Arc<dyn Host>) {
+    let mut tasks = Vec::new();
+    for checkpointer in projectors.iter().filter_map(|projector| projector.checkpointer.get()) {
+        let checkpointer = checkpointer.clone();
+        let task = async move { checkpointer.store_new_proof().await };
+        tasks.push(host.spawn_thread("resume", Box::pin(task)));
+    }
+    for task in tasks {
+        task.await;
+    }
 }
 
 /// All projections of a node.

@@ -2,18 +2,19 @@
 //!
 //! A view is stored together with a [`Proof`], which names the journal and the folds that made the view. A starting
 //! node compares the proof with its journal and its code, and so learns the view's [`Origin`]. For example, a
-//! programmer may have changed a fold without raising the version. The origin decides whether a projection is
-//! rebuilt, and whether a table may run.
+//! programmer may have changed a fold without raising the version. The view is then rebuilt. If that rebuild would
+//! lack forgotten events, the start is refused.
 //!
 //! A view that is not rebuilt may get one of two findings:
 //! - `view-incomplete`, if it *lacks* events, such as those that were forgotten before it folded them. Its reads then
 //!   fail;
-//! - `view-unproven`, if it has a [`Doubt`]: a reason why a rebuild might give another state.
+//! - `view-unproven`, if it was stored with a [`Doubt`]: a reason why a rebuild might give another state.
 //!
 //! The child modules, in reading order:
 //! - `proof`: the stored record.
 //! - `origin`: compares a stored proof with the journal and the code of this node.
 //! - `doubt`: the kinds of doubt, and the ids by which a program accepts one.
+//! - `refusals`: refuses the start, and says how to accept a loss.
 //! - `findings`: records missing events and doubts, and makes the findings.
 //! - `forgotten`: finds out whether retention has forgotten events that a view folds.
 //! - `statements`, `statement_ranges`: the digest of the SQL statements that a table has stored.
@@ -25,13 +26,14 @@ mod forgotten;
 mod fuzz;
 mod origin;
 mod proof;
+mod refusals;
 mod statement_ranges;
 mod statements;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::catch_unwind;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{
@@ -57,7 +59,7 @@ pub(crate) type StateDigest = fn(&[u8]) -> u64;
 #[derive(Debug)]
 pub(crate) struct Provenance {
     /// `projection` or `table`.
-    kind: &'static str,
+    pub(crate) kind: &'static str,
     pub(crate) name: &'static str,
     pub(crate) version: u32,
     /// The names of the events that the view folds.
@@ -69,9 +71,8 @@ pub(crate) struct Provenance {
     /// The digest of a projection's `Default` state. `None` for a table, or if the digest cannot be computed.
     default_digest: Option<u64>,
     state_digest: Option<StateDigest>,
-    /// The option `accept` of the view's attribute: the ids of the doubts that the program accepts. It may list several
-    /// ids, since each node may have a different doubt.
-    accept: &'static str,
+    /// The ids that the view's attribute and the operator accept.
+    accept: String,
     pub(crate) forgotten: ForgottenEvents,
     /// False if the program declares that the view is complete without forgotten events.
     pub(crate) needs_forgotten: bool,
@@ -86,9 +87,10 @@ pub(crate) struct Provenance {
     /// It causes no finding. The proof still stores it as `lacks`, so that a later release which does need forgotten
     /// events reports the view as incomplete.
     waived_lack: OnceLock<String>,
-    /// True if a rebuild from the remaining events has produced a state that differs from the view's. This is not
-    /// stored: each start repeats the comparison until the two states agree.
-    rebuild_differs: AtomicBool,
+    /// The program has accepted that the view lacks the forgotten events up to this offset.
+    excused_upto: AtomicU64,
+    /// True if this node has a former state of the view that this release cannot continue, as of another version.
+    has_former: AtomicBool,
 }
 
 /// Collects the stream categories of the events that a view folds, such as `order` for the stream `order/7`.
@@ -116,13 +118,14 @@ macro_rules! provenance {
             fold_hashes: $view::FOLD_HASHES,
             default_digest: $default_digest,
             state_digest: $state_digest,
-            accept: $view::ACCEPT,
+            accept: refusals::accepted_ids($view::ACCEPT),
             forgotten: ForgottenEvents::of(&categories.0.iter().copied().collect::<Vec<_>>()),
             needs_forgotten: $view::NEEDS_FORGOTTEN,
             lacks: Arc::default(),
             doubt: Mutex::default(),
             waived_lack: OnceLock::new(),
-            rebuild_differs: AtomicBool::new(false),
+            excused_upto: AtomicU64::new(0),
+            has_former: AtomicBool::new(false),
         }
     }};
 }
@@ -149,6 +152,15 @@ impl Provenance {
         self.kind == "table"
     }
 
+    /// Notes that this node has a former state of the view that this release cannot continue.
+    pub(crate) fn note_former(&self) {
+        self.has_former.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_former(&self) -> bool {
+        self.has_former.load(Ordering::Relaxed)
+    }
+
     /// Returns the proof to store with the view, which is folded up to `offset`. The caller adds the fields that only
     /// a projector knows, such as `build`.
     pub(crate) async fn proof(&self, journal: &dyn Journal, offset: Offset) -> Proof {
@@ -159,7 +171,7 @@ impl Provenance {
             version: self.version,
             events: self.events.iter().map(|&name| name.to_owned()).collect(),
             folds_hash: self.folds_hash,
-            lacks: self.lacks.get().or(self.waived_lack.get()).cloned(),
+            lacks: self.lack_to_store(),
             doubt: self.doubt.lock().clone(),
             fold_hashes: self.fold_hashes.to_vec(),
             default_digest: self.default_digest,

@@ -7,13 +7,13 @@
 //! In a simulation these threads are ordinary tasks and the rows are in memory, since a database cannot open files on a
 //! simulated disk. A restarted simulated node therefore folds all events again to restore its rows.
 //!
-//! When the node starts, `TableProjector::resume` in `projector/position.rs` compares the table with the program:
+//! When the node starts, `projector/judging.rs` compares the table with the program:
 //!
 //! | what has changed | what happens |
 //! |---|---|
-//! | the table's version | the database begins the table anew, and all events are folded again |
-//! | the code of a fold | the table runs on, and the health reports `view-unproven` |
-//! | a fold was added or removed, and the history has its events | the start fails |
+//! | the table's version | all events are folded into a new table, beside the former one |
+//! | the code of a fold, or the statements that it makes | the same |
+//! | either, and the new table would lack forgotten events | the start fails |
 //! | the rows come from another journal | the table stops |
 //!
 //! This file has `Tables`, through which the node waits for its tables, reports on them and closes them.
@@ -37,7 +37,7 @@
 //! | `demand` | delays a table's writes until a query needs them, if no command waits for that table |
 //! | `lag_limit`, `pace` | slow commands down to the speed of a table |
 //! | `audit` | checks that a new executable folds old events into the same statements as before |
-//! | `varying_sql`, `connection_use` | report SQL that produces different rows in each rebuild |
+//! | `varying_sql`, `connection_use` | refuse SQL that produces different rows in each rebuild |
 //! | `outside_writes` | refuses a rebuild whose folds write the tables of other programs |
 //! | `copies` | copies the file of a table for a backup or another node |
 //! | `watch` | takes the node out of service while it cannot write a table that a peer can write |
@@ -77,9 +77,9 @@ use catga_journal::Journal;
 
 pub(crate) use self::copies::TableFile;
 pub(crate) use self::demand::TableReader;
-pub(crate) use self::opening::open;
+pub(crate) use self::opening::{open, open_rebuild};
 pub(crate) use self::operators::TableAdmin;
-pub(crate) use self::projector::TableProjector;
+pub(crate) use self::projector::{Judgement, TableProjector};
 pub(crate) use self::state::TableState;
 use crate::{Finding, ProjectionStatus};
 

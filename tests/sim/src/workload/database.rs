@@ -43,11 +43,11 @@ struct TableFile {
     synced: usize,
 }
 
-/// The name and the version of a table, and the incarnation of its journal.
-type FileName = (&'static str, u32, u64);
+/// The name, the version and the rebuild of a table, and the incarnation of its journal.
+type FileName = (&'static str, u32, u32, u64);
 
 fn file_name(place: &TablePlace) -> FileName {
-    (place.name, place.version, place.incarnation)
+    (place.name, place.version, place.rebuild, place.incarnation)
 }
 
 #[derive(Clone)]
@@ -111,6 +111,22 @@ impl TableBackend for Database {
                 self.files.lock().entry(file_name(&place)).or_default().committed.clone();
             self.replay(&place, &committed).await
         })
+    }
+
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        let mut places = Vec::new();
+        for &(name, version, rebuild, incarnation) in self.files.lock().keys() {
+            if name == place.name && incarnation == place.incarnation {
+                let mut stored = place.clone();
+                stored.version = version;
+                stored.rebuild = rebuild;
+                places.push(stored);
+            }
+        }
+        Box::pin(std::future::ready(Ok(places)))
     }
 
     fn copies(&self) -> Option<&dyn TableCopies> {

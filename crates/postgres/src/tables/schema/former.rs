@@ -1,8 +1,9 @@
-use catga_core::TablePlace;
+use catga_core::{TableError, TablePlace};
 use tokio_postgres::Error;
 
 use super::name::{parse, quoted, schema_name};
 use super::open::lock;
+use crate::error::store_error;
 use crate::location::Location;
 use crate::session::Session;
 
@@ -23,6 +24,25 @@ const FOREIGN_DEPENDENT: &str = "\
         quote_ident((pg_identify_object_as_address(classid, objid, 0)).object_names[1])) \
     limit 1";
 
+/// Lists the schemas that this user may use.
+const SELECT_SCHEMAS: &str = "select nspname::text from pg_catalog.pg_namespace \
+                              where has_schema_privilege(oid, 'usage') order by 1";
+
+/// Lists all versions and rebuilds of a table that belong to the incarnation of `place`.
+pub(crate) async fn stored_places(
+    session: &Session,
+    place: &TablePlace,
+    location: &Location,
+) -> Result<Vec<TablePlace>, TableError> {
+    let failed = |error: Error| store_error(session, &error, &schema_name(place), location);
+    let mut places = Vec::new();
+    for row in session.client.query(SELECT_SCHEMAS, &[]).await.map_err(failed)? {
+        let schema: String = row.try_get(0).map_err(failed)?;
+        places.extend(parse(place, &schema).filter(|other| other.incarnation == place.incarnation));
+    }
+    Ok(places)
+}
+
 /// Removes the unused schemas of former versions of a table. Schemas of other incarnations stay, since another cluster
 /// may use them, unless their journal was in memory. Failures are only logged.
 pub(crate) async fn remove_former(session: &Session, place: &TablePlace, location: &Location) {
@@ -42,21 +62,23 @@ async fn remove(session: &Session, place: &TablePlace, location: &Location) -> R
                  set local idle_in_transaction_session_timeout = '10s'";
     client.batch_execute(&format!("{begin}; {}", lock(place.name))).await?;
     let own = schema_name(place);
-    // The schemas that this user may use.
-    let select = "select nspname::text from pg_catalog.pg_namespace \
-                  where has_schema_privilege(oid, 'usage') order by 1";
-    for row in client.query(select, &[]).await? {
+    for row in client.query(SELECT_SCHEMAS, &[]).await? {
         let schema: String = row.try_get(0)?;
-        let Some((version, incarnation)) = parse(place.name, &schema) else { continue };
+        let Some(TablePlace { version, rebuild, incarnation, .. }) = parse(place, &schema) else {
+            continue;
+        };
         let progress = format!("{}.catga_progress", quoted(&schema, '"'));
         let exists = client.query_one("select to_regclass($1) is not null", &[&progress]).await?;
         if schema == own || !exists.try_get(0)? {
             continue;
         }
-        let is_former = incarnation == place.incarnation && version < place.version;
+        let is_former =
+            incarnation == place.incarnation && (version, rebuild) < (place.version, place.rebuild);
+        // An empty table supersedes nothing: the start that has created it may have been refused.
         let is_unused = format!(
             "select case when former.is_in_memory then former.used_at < now() - interval '{KEPT_IN_MEMORY}' \
-                    else $1 and greatest(former.used_at, own.created_at) < now() - interval '{KEPT}' end \
+                    else $1 and own.position > 0 \
+                        and greatest(former.used_at, own.created_at) < now() - interval '{KEPT}' end \
              from {progress} former, {}.catga_progress own",
             quoted(&own, '"')
         );

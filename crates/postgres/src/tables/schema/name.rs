@@ -4,12 +4,17 @@ use catga_core::{TablePlace, payload_hash};
 /// incarnation take up to 28 of these bytes.
 const TABLE_MAX: usize = 35;
 
+/// The most bytes of a name in PostgreSQL. Only the schema of a rebuild can have more.
+pub(super) const NAME_MAX: usize = 63;
+
 /// The hash that ends a shortened name: 8 digits after an underscore.
 const HASH_LENGTH: usize = 9;
 
-/// The schema of a table, such as `sales_2_7` for version 2 and the incarnation 7 of the journal.
+/// The schema of a table, such as `sales_2_7` for version 2 and the incarnation 7 of the journal. Its first rebuild
+/// is `sales_2_7_r1`.
 pub(crate) fn schema_name(place: &TablePlace) -> String {
-    format!("{}_{}_{:x}", prefix(place.name), place.version, place.incarnation)
+    let suffix = if place.rebuild == 0 { String::new() } else { format!("_r{}", place.rebuild) };
+    format!("{}_{}_{:x}{suffix}", prefix(place.name), place.version, place.incarnation)
 }
 
 /// The schema whose views show the version in use, such as `current_sales`.
@@ -17,11 +22,16 @@ pub(super) fn current_name(place: &TablePlace) -> String {
     format!("current_{}", prefix(place.name))
 }
 
-/// The version and the incarnation of a schema, if it belongs to `table`.
-pub(super) fn parse(table: &str, schema: &str) -> Option<(u32, u64)> {
-    let (version, incarnation) =
-        schema.strip_prefix(&*prefix(table))?.strip_prefix('_')?.split_once('_')?;
-    Some((version.parse().ok()?, u64::from_str_radix(incarnation, 16).ok()?))
+/// The place of `schema`, if that belongs to the same table as `own`.
+pub(super) fn parse(own: &TablePlace, schema: &str) -> Option<TablePlace> {
+    let (version, rest) =
+        schema.strip_prefix(&*prefix(own.name))?.strip_prefix('_')?.split_once('_')?;
+    let (incarnation, rebuild) = rest.split_once("_r").unwrap_or((rest, "0"));
+    let mut place = own.clone();
+    place.version = version.parse().ok()?;
+    place.incarnation = u64::from_str_radix(incarnation, 16).ok()?;
+    place.rebuild = rebuild.parse().ok()?;
+    Some(place)
 }
 
 /// The name of a table, or its beginning and a hash.
@@ -48,6 +58,20 @@ mod tests {
 
     fn name(table: &'static str, version: u32, incarnation: u64) -> String {
         schema_name(&TablePlace::new(table, version, incarnation, ""))
+    }
+
+    fn parse(table: &'static str, schema: &str) -> Option<(u32, u64)> {
+        let place = super::parse(&TablePlace::new(table, 1, 1, ""), schema)?;
+        Some((place.version, place.incarnation))
+    }
+
+    #[test]
+    fn a_rebuild_has_a_schema_of_its_own() {
+        let mut place = TablePlace::new("a_1", 2, 7, "");
+        place.rebuild = 3;
+        assert_eq!(schema_name(&place), "a_1_2_7_r3");
+        assert_eq!(super::parse(&place, "a_1_2_7_r3").map(|found| found.rebuild), Some(3));
+        assert_eq!(parse("a", "a_1_2_7_r3"), None, "the schema of another table");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 use catga_core::{TableError, TablePlace};
 use tokio_postgres::Error;
 
-use super::name::quoted;
+use super::name::{NAME_MAX, quoted};
 use super::{ADD_TRIGGERS, NOTE_SHAPES, Scope};
 use crate::error::{statement_error, store_error};
 use crate::location::Location;
@@ -37,6 +37,10 @@ pub(crate) async fn open(
     scope: &Scope,
     location: &Location,
 ) -> Result<(), TableError> {
+    if scope.schema.len() > NAME_MAX {
+        let why = format!("the name `{}` is too long: raise its version", scope.schema);
+        return Err(TableError::Settings(why));
+    }
     let failed = |error: Error| store_error(session, &error, &scope.schema, location);
     // For a stored schema without notes, in a transaction of its own so that its locks are short.
     let add_identities = format!("{}; {}", scope.to_write, scope.add_identities);

@@ -20,7 +20,7 @@ use super::cursor::{self, Cursor, Moved};
 use super::effects::{self, LocalEffect, TranslatedPage};
 use super::event_type::EventTypes;
 use super::page::{Page, Read, SourcePlace};
-use super::reader::read_page;
+use super::reader::{Importer, read_page};
 use crate::base::context::{NodeContext, leadership_changed};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
@@ -33,6 +33,8 @@ pub(crate) struct Copier {
     pub(crate) link: Arc<Link>,
     /// The types of events that this release imports.
     pub(crate) events: EventTypes,
+    /// Those of `events` whose earlier events may be missing.
+    pub(crate) events_from_now: EventTypes,
     /// The stream that stores the cursor.
     pub(crate) cursor: StreamName,
     /// True for `Import::from_now`: the events that the source recorded before the first read are not copied.
@@ -68,6 +70,7 @@ impl Copier {
             cursor: cursor::stream_of(&link.application),
             link,
             events,
+            events_from_now: EventTypes::default(),
             begins_now: false,
             has_erasures: false,
             forget_after: None,
@@ -130,7 +133,7 @@ impl Copier {
         // skipped events of the new types.
         if self.extended(&record) != record {
             *progress = None;
-            self.report_gap(calls, &record).await?;
+            self.check_added_types(calls, &record).await?;
             return self.extended(&record).replace(&self.link, Some(record_offset), commands).await;
         }
 
@@ -145,7 +148,7 @@ impl Copier {
         let after = earlier.map(|earlier| earlier.place).or(cursor.place).or(start);
         let stored = cursor.place.unwrap_or_default().offset;
         let read = Read { after, stored, ..self.read_of(&record) };
-        let page = read_page(&self.link, calls, read).await?;
+        let page = read_page(&self.link, Importer::Running(calls), read).await?;
 
         let place = page.upto;
         let now = node.host.now();

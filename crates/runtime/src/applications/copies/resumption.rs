@@ -11,7 +11,7 @@ use catga_core::{Fault, FaultCode, NewEvent, Offset};
 use super::copier::Copier;
 use super::cursor::Moved;
 use super::page::{Read, SourcePlace};
-use super::reader::read_page;
+use super::reader::{Importer, read_page};
 use crate::calls::Calls;
 
 /// How many events of the cursor's stream are read at a time.
@@ -85,7 +85,7 @@ async fn has_place(
     place: SourcePlace,
 ) -> Result<bool, Fault> {
     let probe = Read { incarnation, after: Some(place), is_probe: true, ..Read::default() };
-    match read_page(&copier.link, calls, probe).await {
+    match read_page(&copier.link, Importer::Running(calls), probe).await {
         Ok(_) => Ok(true),
         Err(fault) if fault.code() == FaultCode::PositionUnknown => Ok(false),
         Err(fault) => Err(fault),

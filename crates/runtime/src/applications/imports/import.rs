@@ -77,6 +77,10 @@ pub(crate) struct ImportOptions {
     transports: Vec<Arc<dyn CallTransport>>,
     pub(crate) shards: Option<Shards>,
     events: EventTypes,
+    /// The types of [`Import::events_from_now`], which are also among `events`.
+    events_from_now: EventTypes,
+    /// The types of [`Import::recorded_by_both`].
+    recorded_by_both: EventTypes,
     /// Set by [`Import::from_now`].
     begins_now: bool,
     /// Set by [`Import::erase_with_source`].
@@ -120,6 +124,8 @@ impl Import {
             transports,
             shards,
             events: EventTypes::default(),
+            events_from_now: EventTypes::default(),
+            recorded_by_both: EventTypes::default(),
             begins_now: false,
             has_erasures: false,
             forget_after: None,
@@ -144,6 +150,22 @@ impl<C> Import<C> {
     /// A copy cannot be exported, so two applications may import each other.
     pub fn events<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.options.events);
+        self
+    }
+
+    /// As [`events`](Self::events), for types that a later release adds to the import, and whose earlier events the
+    /// program does not need. The copy never goes back, so without this a node refuses to start if the source has
+    /// recorded such events already.
+    pub fn events_from_now<E: EventSet>(mut self) -> Self {
+        E::visit(&mut self.options.events_from_now);
+        self.events::<E>()
+    }
+
+    /// Declares that, after the move of a module, both applications record the events of the tuple `E`, and each reads
+    /// only its own. Without this, calls wait while one side reads such an event and only the other has recorded it.
+    /// Declare it in the application that the module has left.
+    pub fn recorded_by_both<E: EventSet>(mut self) -> Self {
+        E::visit(&mut self.options.recorded_by_both);
         self
     }
 
@@ -183,8 +205,17 @@ impl ImportOptions {
         faults: &mut Vec<StartFault>,
     ) -> Vec<CheckedImport> {
         let is_copied = self.is_copied();
-        let Self { name, transports, shards, events, begins_now, has_erasures, forget_after } =
-            self;
+        let Self {
+            name,
+            transports,
+            shards,
+            events,
+            events_from_now,
+            recorded_by_both,
+            begins_now,
+            has_erasures,
+            forget_after,
+        } = self;
         let mut invalid = |why: String| faults.push(bad_import(&name, why));
         let applications = shards.as_ref().map_or(slice::from_ref(&name), Shards::applications);
         let callees = || (0..applications.len()).filter(|number| Some(*number) != own_shard);
@@ -217,6 +248,8 @@ impl ImportOptions {
             let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
             let copied = events.0.iter().map(|event_type| event_type.names).collect();
             let mut link = Link::new(application, transports[number].clone(), copied, first_read);
+            link.recorded_by_both =
+                recorded_by_both.0.iter().map(|event_type| event_type.names).collect();
             link.shard = shards.as_ref().map(|shards| ShardLink {
                 placement: shards.placement.clone(),
                 number,
@@ -228,7 +261,14 @@ impl ImportOptions {
 
             let copy = is_copied.then(|| {
                 let defaults = Copier::new(link.clone(), events.clone());
-                Arc::new(Copier { begins_now, has_erasures, forget_after, ..defaults })
+                let events_from_now = events_from_now.clone();
+                Arc::new(Copier {
+                    events_from_now,
+                    begins_now,
+                    has_erasures,
+                    forget_after,
+                    ..defaults
+                })
             });
             CheckedImport { link, messages: messages.to_vec(), copy }
         };

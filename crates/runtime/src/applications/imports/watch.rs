@@ -104,7 +104,7 @@ async fn compare(
     let has_same_journal = record.incarnation == Some(description.position.incarnation);
     if has_same_journal {
         if let Some(hand_over) = &record.hand_over {
-            findings.extend(event_watch.compare(calls, link, hand_over).await?);
+            event_watch.compare(calls, link, hand_over).await?;
         }
     } else if description.durable {
         let message = format!(

@@ -3,12 +3,13 @@
 //! For example, a view of the monolith folds `PaymentMade`, which only the new application records since the move. The
 //! monolith should import that event, but the omission is easy to miss: its journal still has the events from before
 //! the move, so the view looks sound although it gets no new ones. The monolith therefore asks the new application
-//! which events that application reads and records, and compares those with its own.
+//! which events that application reads and records, and compares those with its own. While one side misses events of
+//! the other, the monolith's calls wait, so that they cause no further such events.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::{Fault, NO_CONTEXT, Offset};
+use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset};
 use catga_journal::Filter;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
@@ -16,7 +17,6 @@ use tokio::sync::Mutex;
 use crate::base::race::yield_now;
 use crate::calls::{Calls, HandOverRecord, Link, Repeat, request};
 use crate::command::lineage::Lineage;
-use crate::{Finding, FindingCode};
 
 /// The name of the query whose reply is an [`EventUse`].
 pub(crate) const NAME: &str = "catga.event-use";
@@ -59,14 +59,14 @@ impl EventWatch {
         Ok(serde_json::to_vec(&own).expect("names can be written as JSON").into())
     }
 
-    /// Runs in the monolith. Asks the new application, and returns a finding for each event that one side reads without
+    /// Runs in the monolith. Asks the new application, and objects to further calls if one side reads an event without
     /// importing it, although only the other side records it.
     pub(crate) async fn compare(
         &self,
         calls: &Calls,
         link: &Link,
         hand_over: &HandOverRecord,
-    ) -> Result<Vec<Finding>, Fault> {
+    ) -> Result<(), Fault> {
         let body = Bytes::copy_from_slice(&hand_over.incarnation.to_be_bytes());
         let request = request::new(NAME, 1, body, &NO_CONTEXT);
         let within = calls.node.limits.deadline;
@@ -75,19 +75,29 @@ impl EventWatch {
             serde_json::from_slice(&reply).map_err(|error| link.unreadable(&error))?;
         let own = self.own_use(calls, Offset(hand_over.marked_at)).await?;
 
-        let finding = |event: &String, reader: &str, writer: &str| {
-            let message = format!(
-                "{reader} reads `{event}` without importing it, and since the move only {writer} records it; \
-                 import it or remove its readers, and check what has used their state meanwhile"
-            );
-            let finding = FindingCode::EventNotImported.finding(message);
-            finding.with("application", &link.application).with("event", event)
-        };
         let own_name = "this application";
         let other_name = format!("`{}`", link.application);
-        let missed_here = own.missed(&other).map(|event| finding(event, own_name, &other_name));
-        let missed_there = other.missed(&own).map(|event| finding(event, &other_name, own_name));
-        Ok(missed_here.chain(missed_there).collect())
+        let missed_here = own.missed(&other).map(|event| (event, own_name, &*other_name));
+        let missed_there = other.missed(&own).map(|event| (event, &*other_name, own_name));
+        let mut reasons = Vec::new();
+        for (event, reader, writer) in missed_here.chain(missed_there) {
+            if !link.recorded_by_both.iter().any(|names| names.contains(&event.as_str())) {
+                reasons.push(format!(
+                    "{reader} reads `{event}` without importing it, and since the move only {writer} records it"
+                ));
+            }
+        }
+
+        let objection = (!reasons.is_empty()).then(|| {
+            let message = format!(
+                "{}; import it or remove its readers. If each side needs only its own, add \
+                 `.recorded_by_both::<(…,)>()` to the import of {other_name}",
+                reasons.join("; ")
+            );
+            Fault::new(FaultCode::DependencyUnavailable, message)
+        });
+        link.objection.lock().clone_from(&objection);
+        objection.map_or(Ok(()), Err)
     }
 
     /// Scans the new events of this journal, and returns which events this application reads, and which it has recorded

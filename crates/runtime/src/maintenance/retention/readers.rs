@@ -15,6 +15,7 @@ use super::{DueSummary, importers};
 use crate::command::Commands;
 use crate::maintenance::database_checkpoint::ViewCoverage;
 use crate::subscribers::{Subscription, ownerless_cursors};
+use crate::views::known_views;
 use crate::views::projections::Projector;
 use crate::views::tables::TableState;
 
@@ -79,8 +80,20 @@ impl Readers {
             }
         }
 
+        self.record_views(commands).await;
         progress.subscribers = subscribers;
         Ok(progress)
+    }
+
+    /// Lets the journal know which views have the events that are about to be forgotten.
+    async fn record_views(&self, commands: &Commands) {
+        let mut views: Vec<_> =
+            self.projectors.iter().map(|projector| &*projector.provenance).collect();
+        views.extend(self.tables.iter().map(|table| &*table.provenance));
+        // A full journal refuses the records, and must still be able to forget events.
+        if let Err(fault) = Box::pin(known_views::record(commands, &views)).await {
+            tracing::warn!(%fault, "cannot record the read models of this node");
+        }
     }
 
     /// The current and past names of this node's cluster-wide subscribers. Such a subscriber runs once in the whole

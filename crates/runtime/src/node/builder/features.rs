@@ -43,7 +43,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// As [`index`](Self::index), for an index that deliberately mixes values with different numbers of parts, such as
     /// `address` and `(tenant, address)`.
     ///
-    /// In any other index, the node reports such a mix as the finding `index-mixed`. The mix is usually a mistake,
+    /// Any other index refuses a value with another number of parts than its first. The mix is usually a mistake,
     /// since `(tenant, address)` never matches a value that was indexed as `address` alone.
     #[must_use]
     pub fn mixed_index(self, index: impl Into<IndexName>) -> Self {

@@ -47,7 +47,17 @@ impl Starting {
         }
 
         let before_erasures = self.prepare_journal(commands).await.map_err(journal_fault)?;
+        if commands.releases.outdated().is_none() {
+            Box::pin(self.check_imports(commands)).await?;
+        }
         Ok(Restored { recovery, before_erasures })
+    }
+
+    /// Fails if an import has a new type of event, and would miss its earlier events. This needs the lineage, since a
+    /// restored journal must make no calls.
+    async fn check_imports(&mut self, commands: &Commands) -> Result<(), StartError> {
+        let faults = self.assembly.applications.check_at_start(&commands.node).await;
+        if faults.is_empty() { Ok(()) } else { Err(StartError::new(faults)) }
     }
 
     /// Checks that this program may use the journal, and makes the changes that a restored journal needs.

@@ -2,6 +2,7 @@
 //! each continues where it has stopped.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::Offset;
 use catga_host::Task;
@@ -16,9 +17,14 @@ use crate::maintenance::retention::withdraw_report;
 use crate::node::jobs::Jobs;
 use crate::scheduler::downtime::LastReading;
 use crate::views::copies::Recovery;
+use crate::views::known_views::check_new;
 use crate::views::projections;
 use crate::views::stored_view::StoredView;
+use crate::views::tables::{Judgement, open_rebuild};
 use crate::{StartError, ViewStore};
+
+/// How long a start waits for the audits which show whether a new executable makes the stored rows of its tables.
+const AUDIT_WAIT: Duration = Duration::from_secs(1);
 
 /// What the launch needs from the earlier stages.
 pub(super) struct Resumed {
@@ -86,11 +92,11 @@ impl Starting {
     /// Loads the tables and the projections. Returns the task that hashes the executable, if snapshots need the hash.
     async fn resume_views(
         &mut self,
-        commands: &Commands,
+        commands: &Arc<Commands>,
         recovery: &Recovery,
     ) -> Result<Option<Task>, StartError> {
-        let host = &self.host;
-        let journal = &self.parts.journal;
+        let host = &commands.node.host;
+        let journal = &commands.node.journal;
         let tables = &mut self.assembly.table_projectors;
 
         // Download the view copies that this node needs from other members. This comes first, since a copy replaces the
@@ -99,13 +105,12 @@ impl Starting {
         let fetched = without_leading(recovery.fetch(tables), &**host, &self.name, peers).await;
         fetched.map_err(StartError::new)?;
 
-        for table in tables {
-            table.resume(&**journal).await.map_err(|fault| StartError::new(vec![fault]))?;
-        }
-        let Some(store) = self.parts.views.take() else { return Ok(None) };
+        let store = self.parts.views.take();
+        let judgements = Box::pin(self.judge_views(commands, store.as_ref())).await?;
+        Box::pin(self.resume_tables(commands, judgements)).await?;
+        let Some(store) = store else { return Ok(None) };
+        projections::store_proofs(&self.assembly.wiring.projectors, host).await;
         self.assembly.wiring.indexers.store_in(&store.index_files());
-        let projectors = &self.assembly.wiring.projectors;
-        projections::resume(projectors, host, &store, journal).await.map_err(journal_fault)?;
 
         // Use no aggregate snapshots if the host cannot identify the build, since a snapshot is valid only for the
         // build that has written it.
@@ -117,5 +122,60 @@ impl Starting {
         let hashing = snapshots.prepare();
         let _ = commands.streams.snapshots.set(snapshots);
         Ok(hashing)
+    }
+
+    /// Restores the projections, and decides for each table whether it is rebuilt. It changes no stored view, so that
+    /// the former release still has them all after a refusal.
+    async fn judge_views(
+        &mut self,
+        commands: &Arc<Commands>,
+        store: Option<&ViewStore>,
+    ) -> Result<Vec<Judgement>, StartError> {
+        let journal = &self.parts.journal;
+        let projectors = &self.assembly.wiring.projectors;
+        let mut faults = Vec::new();
+        if let Some(store) = store {
+            faults = projections::resume(projectors, &self.host, store, journal).await;
+        }
+        // A projection that has failed to resume would look like a new one.
+        if faults.is_empty() {
+            for projector in projectors {
+                let stored = projector.folded.get();
+                faults.extend(check_new(&**journal, &projector.provenance, stored).await.err());
+            }
+        }
+
+        let audit_until = self.host.now() + AUDIT_WAIT;
+        let mut judgements = Vec::new();
+        for table in &mut self.assembly.table_projectors {
+            match table.judge(commands, audit_until).await {
+                Ok(judgement) => judgements.push(judgement),
+                Err(fault) => faults.push(fault),
+            }
+        }
+        if faults.is_empty() { Ok(judgements) } else { Err(StartError::new(faults)) }
+    }
+
+    async fn resume_tables(
+        &mut self,
+        commands: &Commands,
+        judgements: Vec<Judgement>,
+    ) -> Result<(), StartError> {
+        let Some(backend) = &self.assembly.wiring.table_backend else { return Ok(()) };
+        let node = &*commands.node;
+        let tables = std::mem::take(&mut self.assembly.table_projectors);
+        for (mut table, judgement) in tables.into_iter().zip(judgements) {
+            if judgement == Judgement::Rebuild {
+                let opening = open_rebuild(table, backend, node, self.parts.data_dir.as_deref());
+                let opened =
+                    without_leading(opening, &*node.host, &node.name, node.peers.as_deref());
+                table = opened.await.map_err(StartError::new)?;
+            }
+            if judgement != Judgement::Stopped {
+                table.resume(&*node.journal);
+            }
+            self.assembly.table_projectors.push(table);
+        }
+        Ok(())
     }
 }

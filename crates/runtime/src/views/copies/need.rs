@@ -29,7 +29,7 @@ pub(super) struct CopyNeed<'a> {
     own: Option<Contents>,
 }
 
-/// How good a copy is, from the worst to the best. A view that starts from a copy below `Proven` has a finding.
+/// How good a copy is, from the worst to the best. A copy below `Proven` has a finding, or refuses the start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Grade {
     /// The view would lack events.
@@ -210,12 +210,6 @@ impl<'a> CopyNeed<'a> {
 
         let grade = match provenance.origin(&*node.journal, copy.offset, Some(proof)).await {
             Origin::OtherJournal => return Err(unusable("it has effects that the journal lacks")),
-            // The fold for the event `name` was added or removed, and the copy is already past such an event. Reject
-            // the copy of a table, since a node refuses to start with it. A projection can go on as incomplete.
-            Origin::OtherEvents(name) if provenance.is_table() => {
-                return Err(unusable(&format!("the fold of `{name}` was added or removed")));
-            }
-            Origin::OtherEvents(_) => Grade::Incomplete,
             _ if self.would_be_complete(Some(copy)).await == Some(false) => Grade::Incomplete,
             Origin::Same if proof.doubt.is_none() => Grade::Proven,
             Origin::Same | Origin::OtherCode(_) => Grade::InDoubt,

@@ -5,7 +5,8 @@
 //! a copy is to make it the node's stored view. All this happens before the views resume, so an adopted copy passes the
 //! same checks as the node's own files.
 //!
-//! If no copy is found, the view is rebuilt and has the finding `view-incomplete`. The next start tries again.
+//! If no copy is found, the view is rebuilt and has the finding `view-incomplete`. The next start tries again. But
+//! if the release has caused the rebuild, [`known_views`](crate::views::known_views) refuses the start.
 //!
 //! A restored copy must end within the backup of this restore or of an earlier one. The node adopts it before other
 //! nodes can join.
@@ -104,8 +105,31 @@ impl Recovery {
         Box::pin(async {
             let Some(data_dir) = &self.data_dir else { return Ok(()) };
             let dir = data_dir.join(WholeBackup::VIEWS_DIR);
+            self.note_other_versions(&dir).await;
             self.recover(Supply::Backup, dir, table_projectors).await
         })
+    }
+
+    /// Tells each view whether the restore has left another version of it in `dir`.
+    async fn note_other_versions(&self, dir: &Path) {
+        let host = &*self.node.host;
+        let restored = host.files().list(dir).unwrap_or_default();
+        if restored.is_empty() {
+            return;
+        }
+        for files in &self.projections {
+            let reader = files.clone();
+            let dir = dir.to_owned();
+            let read = async move { Ok(reader.has_other_version_in(&dir)) };
+            if on_thread(host, Box::pin(read)).await.unwrap_or(false) {
+                files.provenance().note_former();
+            }
+        }
+        for file in &self.tables {
+            if restored.iter().any(|name| file.is_other_version(name)) {
+                file.provenance().note_former();
+            }
+        }
     }
 
     /// Downloads copies from other members, and adopts them.

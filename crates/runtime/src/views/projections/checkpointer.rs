@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_core::{Offset, RecordedEvent};
 use catga_host::{Host, Task};
 use catga_journal::Journal;
 use parking_lot::Mutex;
@@ -34,8 +34,8 @@ use super::large_state_bytes;
 use super::restoring::{RestoredCheckpoint, StoredFiles, restore};
 use super::stored_state::{StoredState, unreadable_checkpoint};
 use super::view_store::{CheckpointKey, ViewStore};
-use crate::views::provenance::Provenance;
-use crate::{Finding, FindingCode};
+use crate::views::provenance::{Proof, Provenance};
+use crate::{Finding, FindingCode, StartFault};
 
 /// The extra pause before a failed checkpoint of a large state is repeated, since each attempt is costly.
 const LARGE_RETRY_PAUSE: Duration = Duration::from_mins(10);
@@ -73,6 +73,8 @@ pub(super) struct Checkpointer {
     /// The offset of the last checkpoint that this process has written and synced. A restored checkpoint does not
     /// count, since the process that wrote it may have failed to sync it.
     synced: AtomicU64,
+    /// The proof of the restored checkpoint, until it replaces the stored proof.
+    new_proof: Mutex<Option<Proof>>,
     schedule: Mutex<CheckpointSchedule>,
     forced_pace: Mutex<ForcedPace>,
     /// True once an attempt has shown that the projection does not support checkpoints: its `save` returns `None`.
@@ -99,15 +101,17 @@ impl Checkpointer {
         provenance: Arc<Provenance>,
         journal: Arc<dyn Journal>,
         build: Option<u64>,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, StartFault> {
         let key = CheckpointKey {
             projection: provenance.name,
             version: provenance.version,
             incarnation: journal.incarnation(),
         };
-        let files = StoredFiles::read(&*cell, &store, &key, &*journal)?;
-        let restored = restore(&*cell, &store, &key, files, &provenance, &*journal, build).await;
-        let RestoredCheckpoint { offset, state_bytes, is_inherited } = restored.unwrap_or_default();
+        let files =
+            StoredFiles::read(&*cell, &store, &key, &*journal).map_err(StartFault::Journal)?;
+        let restored = restore(&*cell, &key, files, &provenance, &*journal, build).await?;
+        let RestoredCheckpoint { offset, state_bytes, is_inherited, new_proof } =
+            restored.unwrap_or_default();
 
         Ok(Self {
             cell,
@@ -124,12 +128,23 @@ impl Checkpointer {
             state_bytes: AtomicU64::new(state_bytes),
             checkpointed: AtomicU64::new(offset.0),
             synced: AtomicU64::new(0),
+            new_proof: Mutex::new(new_proof),
             schedule: Mutex::new(CheckpointSchedule::new(state_bytes)),
             forced_pace: Mutex::default(),
             is_unsupported: AtomicBool::new(false),
             failures: Mutex::default(),
             state_error: Mutex::default(),
         })
+    }
+
+    /// Stores what the start has found out about the checkpoint, so that it is still known after a restart. Called once
+    /// no view can refuse the start, since the former release needs its own proof. Blocks.
+    pub(super) async fn store_new_proof(&self) {
+        let Some(proof) = self.new_proof.lock().take() else { return };
+        if let Err(error) = self.store.write_proof(&self.key, &proof).await {
+            let projection = self.key.projection;
+            tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
+        }
     }
 
     /// The offset of the last checkpoint on disk.

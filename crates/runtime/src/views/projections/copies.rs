@@ -94,6 +94,16 @@ impl ProjectionFiles {
         Ok((proof, checkpoint))
     }
 
+    /// True if `dir` has a checkpoint of another version of this projection. Blocks.
+    pub(crate) fn has_other_version_in(&self, dir: &Path) -> bool {
+        let store = self.store_in(dir);
+        let mut key = self.key();
+        if let Err(ReadError::OtherIncarnation(incarnation)) = store.open(&key) {
+            key.incarnation = incarnation;
+        }
+        matches!(store.open(&key), Err(ReadError::OtherVersion(_)))
+    }
+
     /// Checks that `store` has an intact checkpoint with a proof.
     fn verify(&self, store: &ViewStore) -> Result<Contents, CopyError> {
         let (proof, checkpoint) = self.open_with_proof(store)?;

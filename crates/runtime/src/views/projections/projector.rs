@@ -18,6 +18,7 @@ use super::checkpointer::Checkpointer;
 use super::erased::{ErasedProjection, FailedFold};
 use super::view_store::ViewStore;
 use super::{PAGE, is_outage_of_reads};
+use crate::StartFault;
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;
 use crate::base::supervisor::{Work, WorkKind};
@@ -73,7 +74,7 @@ impl Projector {
         store: ViewStore,
         journal: Arc<dyn Journal>,
         build: Option<u64>,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), StartFault> {
         let cell = Arc::clone(&self.cell);
         let provenance = Arc::clone(&self.provenance);
         let opened = Arc::new(Checkpointer::open(cell, store, provenance, journal, build).await?);
@@ -128,10 +129,8 @@ impl Projector {
 
             let read_page = async {
                 let page = releases.page(&**journal, folded, &filter, PAGE).await?;
-                // Mark the view as incomplete if one of its events in this range is forgotten. Mark it as possibly
-                // wrong if an event of the page may be of another type that has the same name.
+                // Mark the view as incomplete if one of its events in this range is forgotten.
                 self.provenance.check_page(&**journal, (folded, page.upto), &wants).await?;
-                self.provenance.check_names(releases.name_collisions.get(), &page.events);
                 Ok::<_, Fault>(page)
             };
             let page = match read_page.await {

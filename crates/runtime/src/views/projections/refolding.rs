@@ -16,7 +16,7 @@
 //! | serving | folds, with the finding `view-refolding` | the copy is ready | swapping |
 //! | swapping | stands still, while the copy catches up | the copy has replaced the live state | done |
 //! | any of these | | the copy would lack forgotten events | done |
-//! | | | the copy cannot read or fold an event | done, with the finding `view-unproven` |
+//! | | | the copy cannot read or fold an event | done, with a lasting finding `view-refolding` |
 //! | | | the journal has an outage | pausing |
 //! | pausing | folds | the pause has ended | serving, with a new copy |
 //! | done | folds as usual | | |
@@ -135,9 +135,10 @@ impl Projector {
         if let Some(error) = permanent_error {
             tracing::warn!(projection, %error, "cannot fold all events again; the checkpoint stays in use");
             let text = format!(
-                "projection `{projection}` may be wrong: this executable cannot fold its events again: {error}"
+                "projection `{projection}` serves what another executable has folded, since this one cannot fold its \
+                 events again: {error}"
             );
-            let finding = FindingCode::ViewUnproven.finding(text).with("projection", projection);
+            let finding = FindingCode::ViewRefolding.finding(text).with("projection", projection);
             node.findings.raise(finding);
         }
         self.run(commands).await;
@@ -260,7 +261,7 @@ impl Projector {
     /// `accept = "…"`. Blocks.
     ///
     /// Two copies fold up to the same offset: one begins empty, and the other at the checkpoint. If they agree, the
-    /// view no longer counts as inherited. Otherwise it gets the finding `view-unproven`.
+    /// view no longer counts as inherited. Otherwise its reads fail.
     async fn compare(&self, checkpointer: &Checkpointer, commands: &Commands) -> Result<(), Fault> {
         let Some(digest) = self.provenance.digest_to_compare() else { return Ok(()) };
         let is_large = checkpointer.is_large();

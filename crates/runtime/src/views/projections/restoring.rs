@@ -10,8 +10,12 @@
 //! | is missing or corrupt, or of another version or incarnation | rebuild |
 //! | includes effects that the journal has since lost | rebuild |
 //! | has a [doubt](Doubt), such as a changed fold | rebuild |
-//! | has a doubt, but a rebuild would lack forgotten events | it is used, and the view has a finding |
+//! | has a new doubt, but a rebuild would lack forgotten events | the start fails, unless the program accepts the doubt |
+//! | was stored with a doubt, and a rebuild would lack forgotten events | it is used, and the view has a finding |
+//! | has lost its proof, and a rebuild would lack forgotten events | it is used, and the view is incomplete |
 //! | cannot be read because of an I/O error | rebuild; but once events are forgotten, the start fails |
+//!
+//! [`known_views`](crate::views::known_views) then checks each rebuild that a release causes.
 
 use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::Journal;
@@ -19,6 +23,7 @@ use catga_journal::Journal;
 use super::erased::ErasedProjection;
 use super::stored_state::StoredState;
 use super::view_store::{CheckpointKey, SEVERAL_BUILDS, ViewStore};
+use crate::StartFault;
 use crate::base::named_files::ReadError;
 use crate::base::stamp::has_history;
 use crate::views::provenance::{Doubt, Origin, Proof, Provenance};
@@ -37,6 +42,8 @@ pub(super) struct RestoredCheckpoint {
     pub(super) state_bytes: u64,
     /// True if another executable has folded some of the events.
     pub(super) is_inherited: bool,
+    /// The proof that must replace the stored one, if the two differ.
+    pub(super) new_proof: Option<Proof>,
 }
 
 impl StoredFiles {
@@ -77,15 +84,17 @@ impl StoredFiles {
 /// only lags would seem to have lost effects.
 pub(super) async fn restore(
     cell: &dyn ErasedProjection,
-    store: &ViewStore,
     key: &CheckpointKey,
     files: StoredFiles,
     provenance: &Provenance,
     journal: &dyn Journal,
     build: Option<u64>,
-) -> Option<RestoredCheckpoint> {
+) -> Result<Option<RestoredCheckpoint>, StartFault> {
     let projection = key.projection;
-    let state = state_or_log(files.checkpoint, key)?;
+    if let Err(ReadError::OtherVersion(_)) = files.checkpoint {
+        provenance.note_former();
+    }
+    let Some(state) = state_or_log(files.checkpoint, key) else { return Ok(None) };
     let offset = state.offset;
     let state_bytes = state.bytes;
     let (proof, proof_doubt) = match files.proof {
@@ -104,48 +113,42 @@ pub(super) async fn restore(
     } else {
         Origin::OtherJournal
     };
-    let doubt = match &origin {
+    let doubt = match origin {
         Origin::Same => proof_doubt.or_else(|| state.encoding_doubt(cell)),
         Origin::OtherJournal => {
             tracing::warn!(projection, %offset, "folding all events: the journal has lost effects that the checkpoint has");
-            return None;
+            return Ok(None);
         }
-        Origin::OtherCode(why) => Some(*why),
-        Origin::OtherEvents(_) => Some(Doubt::OtherFolds),
+        Origin::OtherCode(why) => Some(why),
     };
 
-    // A doubt leads to a rebuild, whether it was found just now or is stored in the proof. But the checkpoint is kept
-    // if the rebuild may lack forgotten events that the view needs.
-    if let Some(doubt_key) = doubt.map(Doubt::key).or_else(|| proof.as_ref()?.doubt.clone()) {
-        let is_rebuild_complete = !provenance.needs_forgotten
-            || provenance.has_forgotten(journal, (Offset::ZERO, offset)).await == Ok(false);
-        if is_rebuild_complete {
-            tracing::warn!(projection, "folding all events: {}", Doubt::message(&doubt_key));
-            return None;
-        }
+    let stored_doubt = || provenance.stored_doubt(proof.as_ref()?).cloned();
+    if let Some(why) = doubt.map(Doubt::key).or_else(stored_doubt)
+        && provenance.can_rebuild(journal, offset).await
+    {
+        tracing::warn!(projection, "folding all events: {why}");
+        return Ok(None);
     }
-
-    decode_into(cell, projection, state)?;
+    if decode_into(cell, projection, state).is_none() {
+        provenance.note_former();
+        return Ok(None);
+    }
     if let Some(proof) = &proof {
         provenance.adopt(proof);
     }
-    note_doubt_of_kept_checkpoint(provenance, origin, doubt);
+    if let Some(doubt) = doubt {
+        keep_despite(doubt, proof.as_ref(), provenance)?;
+    }
 
     // The checkpoint is *inherited* if its proof names another executable than the running one. If either hash is
     // unknown, it does not count as inherited.
     let stored_build = proof.as_ref().and_then(|proof| proof.build);
     let is_inherited = stored_build.zip(build).is_some_and(|(stored, running)| stored != running);
 
-    // Update the stored proof now rather than with the next checkpoint, so that a doubt or missing events found above
-    // are still known after a restart.
     let mut new_proof = provenance.proof(journal, offset).await;
     new_proof.build = if is_inherited { Some(SEVERAL_BUILDS) } else { build };
-    if proof.as_ref() != Some(&new_proof)
-        && let Err(error) = store.write_proof(key, &new_proof).await
-    {
-        tracing::warn!(projection, %error, "cannot write the proof of a checkpoint");
-    }
-    Some(RestoredCheckpoint { offset, state_bytes, is_inherited })
+    let new_proof = (proof.as_ref() != Some(&new_proof)).then_some(new_proof);
+    Ok(Some(RestoredCheckpoint { offset, state_bytes, is_inherited, new_proof }))
 }
 
 /// Returns the state that was read, if there is one. After an error, logs why all events are folded.
@@ -190,17 +193,26 @@ fn decode_into(cell: &dyn ErasedProjection, projection: &str, state: StoredState
     }
 }
 
-/// Gives the view a finding if its checkpoint is used despite a `doubt`.
-///
-/// The finding is `view-incomplete` if the fold of an event type was added or removed, and an event of that type exists
-/// up to the checkpoint's offset. Otherwise it is `view-unproven`.
-fn note_doubt_of_kept_checkpoint(provenance: &Provenance, origin: Origin, doubt: Option<Doubt>) {
-    if let Origin::OtherEvents(name) = origin {
-        provenance.set_lacks(format!(
-            "what its changed folds make of earlier events `{name}`; its checkpoint is used, since a rebuild \
-             would lack forgotten events"
-        ));
-    } else if let Some(doubt) = doubt {
-        provenance.set_doubt(doubt.key_if_kept());
+/// Decides what becomes of a checkpoint with a `doubt`, if a rebuild would lack forgotten events.
+fn keep_despite(
+    doubt: Doubt,
+    proof: Option<&Proof>,
+    provenance: &Provenance,
+) -> Result<(), StartFault> {
+    let key = doubt.key_if_kept();
+    let is_stored = proof.is_some_and(|proof| proof.doubt.as_ref() == Some(&key));
+    match doubt {
+        // No release has caused this, and a member may still have the view with its proof.
+        Doubt::NoProof | Doubt::UnreadableProof => {
+            if !provenance.accepts(&key) {
+                provenance.set_lacks(format!("a proof that it is complete: {key}"));
+            }
+            Ok(())
+        }
+        // These doubts concern the bytes of the checkpoint, so each start finds them again.
+        Doubt::UnsavedField(_) | Doubt::ConvertedOneWay | Doubt::AlikeVariants(_) if is_stored => {
+            Ok(())
+        }
+        _ => provenance.keep_despite(&key, "a rebuild would lack forgotten events"),
     }
 }

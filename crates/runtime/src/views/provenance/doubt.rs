@@ -1,15 +1,14 @@
 //! Lists the reasons why a stored view may differ from what a rebuild would produce. Also computes the id that a
-//! program writes in the view's attribute to accept such a reason, which silences its finding.
+//! program writes in the view's attribute to accept such a reason.
 //!
 //! Each such reason is a *doubt*, and has a *key*. A key reads like a sentence, but it is a stored format: it is saved
 //! with the view (in its `Proof`), nodes that share a table exchange it, and the id that a program writes in
-//! `accept = "…"` is a hash of it. So never edit a key. To reword what operators see, add a row to [`WORDING`].
+//! `accept = "…"` is a hash of it. So never edit a key.
 
 use catga_core::{Offset, payload_hash};
 
-/// Pairs of a phrase in a key, and the phrase that logs and findings show in its place.
-const WORDING: &[(&str, &str)] =
-    &[("has met an event that was", "has read or skipped an event with the finding")];
+/// Ends the key of a projection that keeps its checkpoint despite the doubt.
+const KEPT: &str = "; its checkpoint is used, since a rebuild would lack forgotten events";
 
 /// Why a view may be wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,9 +35,6 @@ pub(crate) enum Doubt {
     AlikeVariants(&'static str),
     /// The struct with this name has a field that the checkpoint lacks.
     UnsavedField(&'static str),
-    /// The view has read or skipped an event that may be of a different type with the same name (the finding
-    /// `event-in-doubt`).
-    DoubtedEvent,
     /// A table has stored the effect at this offset after newer ones. The effect had failed, or had waited behind a
     /// failed one. It was stored only after an operator's retry or discard.
     OutOfOrder(Offset),
@@ -69,7 +65,6 @@ impl Doubt {
             Self::UnsavedField(name) => format!(
                 "`{name}` has a new field or one that serde skips, which its checkpoint lacks"
             ),
-            Self::DoubtedEvent => "it has met an event that was `event-in-doubt`".into(),
             Self::OutOfOrder(Offset(effect)) => format!(
                 "it has stored the effect at offset {effect} after newer ones, since a dead letter held it back"
             ),
@@ -78,13 +73,13 @@ impl Doubt {
 
     /// The key for a projection that keeps its checkpoint despite this doubt.
     pub(crate) fn key_if_kept(self) -> String {
-        self.key() + "; its checkpoint is used, since a rebuild would lack forgotten events"
+        self.key() + KEPT
     }
 
-    /// Returns the text that logs and findings show for `key`. This takes a key and not a `Doubt`, since another
-    /// release may have stored the key.
-    pub(crate) fn message(key: &str) -> String {
-        WORDING.iter().fold(key.to_owned(), |text, &(stored, shown)| text.replace(stored, shown))
+    /// The part of `key` that names the cause. This takes a key and not a `Doubt`, since another release may have
+    /// stored the key.
+    pub(super) fn cause(key: &str) -> &str {
+        key.strip_suffix(KEPT).unwrap_or(key)
     }
 
     /// The id that a program writes in `accept`. It depends on a hash of the view's code, so that accepting one change
@@ -111,7 +106,6 @@ mod tests {
             (Doubt::ConvertedOneWay.key(), "8546d586"),
             (Doubt::AlikeVariants("a::Price").key(), "879bb5b6"),
             (Doubt::UnsavedField("Row").key(), "870040f9"),
-            (Doubt::DoubtedEvent.key(), "eab70e9f"),
             (Doubt::OutOfOrder(Offset(7)).key(), "ce4715c5"),
         ] {
             assert_eq!(Doubt::id(&key, 0), id, "{key}");

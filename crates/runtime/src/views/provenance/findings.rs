@@ -1,17 +1,17 @@
 //! Records which events a view lacks and why the view may be wrong, and reports both as findings.
 //!
-//! Missing events cause the finding `view-incomplete`. A [`Doubt`] causes `view-unproven`, unless the program has
-//! accepted that doubt in the view's attribute.
+//! Missing events cause the finding `view-incomplete`, and a stored [`Doubt`] causes `view-unproven`. The program can
+//! accept either by its id.
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_core::{Fault, Offset};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
+use super::refusals::how_to_accept;
 use super::{Doubt, Proof, Provenance, StateDigest};
 use crate::base::misses::Wants;
-use crate::command::releases::NameCollisions;
 use crate::{Finding, FindingCode};
 
 /// The prefix of `Provenance::lacks` if the missing events were forgotten by retention. `needs_forgotten = false`
@@ -19,6 +19,24 @@ use crate::{Finding, FindingCode};
 const FORGOTTEN: &str = "events that were forgotten before it folded them";
 
 impl Provenance {
+    /// The reason why the view that was stored with `proof` should be rebuilt, if a rebuild is possible.
+    pub(crate) fn stored_doubt<'a>(&self, proof: &'a Proof) -> Option<&'a String> {
+        let curable_lack = proof.lacks.as_ref().filter(|lacks| !lacks.starts_with(FORGOTTEN));
+        proof.doubt.iter().chain(curable_lack).find(|key| !self.accepts(key))
+    }
+
+    /// The events that the view's next proof names as missing.
+    pub(super) fn lack_to_store(&self) -> Option<String> {
+        // Each start repeats this comparison, and a rollback must find no trace of it.
+        let lacks = self.lacks.get().filter(|lacks| **lacks != Doubt::OtherState.key());
+        lacks.or(self.waived_lack.get()).cloned()
+    }
+
+    /// Lets the view count as complete without the forgotten events up to `offset`.
+    pub(crate) fn excuse_forgotten_upto(&self, offset: Offset) {
+        self.excused_upto.store(offset.0, Ordering::Relaxed);
+    }
+
     /// Takes over the missing events and the doubt from `proof`, the record that is stored with the view.
     pub(crate) fn adopt(&self, proof: &Proof) {
         if let Some(lacks) = &proof.lacks {
@@ -38,33 +56,28 @@ impl Provenance {
         wants: Wants<'_>,
     ) -> Result<(), Fault> {
         let is_known_incomplete = self.lacks.get().or(self.waived_lack.get()).is_some();
-        if !is_known_incomplete && self.forgotten.any(journal, range, wants).await? {
+        let (after, upto) = range;
+        let after = after.max(Offset(self.excused_upto.load(Ordering::Relaxed)));
+        if !is_known_incomplete
+            && after < upto
+            && self.forgotten.any(journal, (after, upto), wants).await?
+        {
+            // The offset gives a later loss another id, so that an earlier acceptance does not cover it.
             self.set_lacks(format!(
-                "{FORGOTTEN}; restart the node while a member that has it complete is running, or write \
-                 `needs_forgotten = false` if `events check --without-ended` finds no difference"
+                "{FORGOTTEN}, up to offset {}; restart the node while a member that has it complete is running, or \
+                 write `needs_forgotten = false` if it is right without those events",
+                journal.forgotten_upto()
             ));
         }
         Ok(())
     }
 
-    /// Gives the view a doubt if one of `events` has the name of an event type that the program reads, but may be an
-    /// unrelated event. Does nothing if the view has a doubt already.
-    ///
-    /// The node reports such an event as `event-in-doubt` too, but that finding ends at a restart, whereas the doubt is
-    /// stored with the view.
-    pub(crate) fn check_names(
-        &self,
-        name_collisions: Option<&NameCollisions>,
-        events: &[RecordedEvent],
-    ) {
-        let is_doubted = name_collisions.is_some_and(|collisions| collisions.doubts_any(events));
-        if is_doubted && self.doubt.lock().is_none() {
-            self.set_doubt(Doubt::DoubtedEvent.key());
-        }
-    }
-
     /// Marks the view as incomplete. `what` describes the missing events, and continues the words "the view lacks".
+    /// Does nothing if the program accepts that.
     pub(crate) fn set_lacks(&self, what: String) {
+        if self.accepts(&what) {
+            return;
+        }
         if !self.needs_forgotten && what.starts_with(FORGOTTEN) {
             self.waived_lack.get_or_init(|| what);
             return;
@@ -82,7 +95,7 @@ impl Provenance {
     pub(crate) fn set_doubt(&self, key: String) {
         let mut doubt = self.doubt.lock();
         if doubt.as_ref() != Some(&key) && !self.accepts(&key) {
-            self.log_doubt(&key);
+            tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {key}");
             *doubt = Some(key);
         }
     }
@@ -96,25 +109,20 @@ impl Provenance {
         if may_differ { None } else { self.state_digest }
     }
 
-    /// Records that a rebuild from the events that are not forgotten has produced a state that differs from the view's.
+    /// Makes reads fail, since a rebuild from the events that are not forgotten has produced another state. Nothing
+    /// shows which of the two states is right.
     pub(crate) fn set_rebuild_differs(&self) {
-        self.log_doubt(&Doubt::OtherState.key());
-        self.rebuild_differs.store(true, Ordering::Relaxed);
-    }
-
-    fn log_doubt(&self, key: &str) {
-        let why = Doubt::message(key);
-        tracing::warn!(kind = self.kind, name = self.name, "the view may be wrong: {why}");
+        self.set_lacks(Doubt::OtherState.key());
     }
 
     /// True if the program accepts the doubt with this key.
-    fn accepts(&self, key: &str) -> bool {
+    pub(crate) fn accepts(&self, key: &str) -> bool {
         self.accept.contains(&self.id_of(key))
     }
 
     /// The id that a program writes in `accept = "…"` to accept the doubt with this key. The id changes whenever the
     /// view's folds or its `Default` change.
-    fn id_of(&self, key: &str) -> String {
+    pub(super) fn id_of(&self, key: &str) -> String {
         Doubt::id(key, self.folds_hash ^ self.default_digest.unwrap_or(0))
     }
 
@@ -124,18 +132,21 @@ impl Provenance {
         if let Some(what) = self.lacks.get()
             && !Failpoint::IncompleteViewUnreported.is_active()
         {
-            let text = format!("{kind} `{name}` lacks {what}");
+            let problem = if *what == Doubt::OtherState.key() {
+                format!("cannot be read: {what}; raise its `version` to rebuild it")
+            } else {
+                format!("lacks {what}")
+            };
+            let accept = how_to_accept(&self.id_of(what));
+            let text = format!("{kind} `{name}` {problem}. To serve it as it is, {accept}");
             found.push(FindingCode::ViewIncomplete.finding(text).with(kind, name));
         }
 
-        let rebuild_differs = self.rebuild_differs.load(Ordering::Relaxed);
-        let unstored_doubt = rebuild_differs.then(|| Doubt::OtherState.key());
-        let Some(key) = self.doubt.lock().clone().or(unstored_doubt) else { return };
-        let why = Doubt::message(&key);
-        let id = self.id_of(&key);
+        let Some(key) = self.doubt.lock().clone() else { return };
+        let accept = how_to_accept(&self.id_of(&key));
         let text = format!(
-            "{kind} `{name}` may be wrong: {why}; rebuild it, or write `accept = \"{id}\"` in its attribute \
-             if it is right"
+            "{kind} `{name}` may be wrong: {key}. The next start rebuilds it, unless that would lack forgotten \
+             events. If it is right, {accept}"
         );
         found.push(FindingCode::ViewUnproven.finding(text).with(kind, name));
     }

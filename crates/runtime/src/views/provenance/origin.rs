@@ -22,9 +22,6 @@ pub(crate) enum Origin {
     Same,
     /// From effects that the journal does not have.
     OtherJournal,
-    /// From other folds: the fold of the event with this name was added or removed, and such an event occurs at or
-    /// before the view's offset.
-    OtherEvents(String),
     /// From other code, which may or may not make the same state.
     OtherCode(Doubt),
 }
@@ -54,7 +51,7 @@ impl Provenance {
         let passed = (Offset::ZERO, offset);
         let has_changed_name = |event: &RecordedEvent| changed_names.contains(&&*event.name);
         let has_other_folds = match self.find_name(journal, passed, &changed_names).await {
-            Ok(Some(name)) => return Origin::OtherEvents(name),
+            Ok(Some(_)) => true,
             Ok(None) if changed_names.is_empty() => proof.folds_hash != self.folds_hash,
             // No event up to the view's offset has one of the changed names, so the added or removed folds do no harm
             // by themselves. Two risks remain.
@@ -63,8 +60,7 @@ impl Provenance {
             // lack more of those hashes than it has removed folds.
             //
             // Second, the search does not see forgotten events, and one of them may have had a changed name. A
-            // compaction removes their names, so this is only a suspicion: the result is `OtherCode`, not
-            // `OtherEvents`.
+            // compaction removes their names, so such an event may be of any type.
             Ok(None) => {
                 self.count_missing_folds(proof) > removed_folds
                     || (self.needs_forgotten
@@ -96,7 +92,7 @@ impl Provenance {
     ) -> Result<(), Fault> {
         if let Some(name) = self.find_name(journal, range, &self.events_added_since(proof)).await? {
             self.set_lacks(format!(
-                "events `{name}`, which another release has skipped; raise its version"
+                "events `{name}`, which another release has skipped; finish the release, and restart the node to rebuild it"
             ));
         }
         Ok(())

@@ -3,14 +3,15 @@
 //! A hash of the folds' source code misses some changes, such as an edit to a function that a fold calls. So each
 //! transaction adds its statements to a digest. The digest is stored in the table's *proof*, the record of which
 //! journal and which code produced the rows. When another executable starts, a background task computes the digest
-//! again from the history, without the database. A difference raises a *doubt* (a stored reason why the rows may be
-//! wrong), which is reported as the finding `view-unproven`.
+//! again from the history, without the database. If the start can wait for that task, a difference makes it rebuild
+//! the table. A later difference makes the table incomplete, so that its reads fail until the next start.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::{Fault, Offset, RecordedEvent};
-use catga_host::AbortOnDrop;
+use catga_host::{AbortOnDrop, timeout};
 use catga_journal::Filter;
 use tokio::sync::oneshot;
 
@@ -75,7 +76,7 @@ impl Audit {
     /// Records that another node has written, and has stored `proof`.
     ///
     /// If that node has other folds, this removes the digest from `proof`, so that a new digest begins. Nothing needs
-    /// to be reported here: the change was reported when the first node with the changed folds started.
+    /// to be reported here: nodes with other folds share a table only if the change was accepted.
     pub(super) fn follow(&mut self, proof: &mut Proof, table: &TableState) {
         self.has_other_writer = true;
         if !table.provenance.has_folds_of(proof) {
@@ -83,7 +84,35 @@ impl Audit {
         }
     }
 
-    /// Starts the check in the background, if some of the stored statements came from another executable.
+    /// Runs the check for a table that is not resumed yet, and gives up when the host's clock shows `until`. If the
+    /// statements are the same, notes in `proof` that this executable makes them.
+    pub(super) async fn at_start(
+        &mut self,
+        position: Offset,
+        proof: &mut Proof,
+        table: &Arc<TableState>,
+        commands: &Arc<Commands>,
+        until: Duration,
+    ) -> Option<Doubt> {
+        let host = &*commands.node.host;
+        self.move_to(position, Some(proof));
+        let check = self.check(table, commands)?;
+
+        let (sender, result) = oneshot::channel();
+        let run = async move { drop(sender.send(check.difference().await)) };
+        let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(run)));
+        let Ok(Ok(Ok(difference))) = timeout(host, until.saturating_sub(host.now()), result).await
+        else {
+            return None;
+        };
+        if difference.is_none() {
+            proof.build = host.executable_hash();
+            table.require_position(position.next());
+        }
+        difference.map(|difference| Doubt::OtherStatements { difference })
+    }
+
+    /// Starts the check in the background, unless the start has completed it.
     ///
     /// A table with dead letters (failed effects) is not checked. Its digest lacks the statements of those effects, and
     /// of the effects that wait behind them.
@@ -92,29 +121,31 @@ impl Audit {
         table: &Arc<TableState>,
         commands: &Arc<Commands>,
     ) -> Option<AbortOnDrop> {
-        let host = &commands.node.host;
-        let stored_build = self.build?;
-        let own_build = host.executable_hash()?;
-        if stored_build == own_build || table.dead_letters().complete_upto().is_some() {
+        if table.dead_letters().complete_upto().is_some() {
             return None;
         }
-
+        let check = self.check(table, commands)?;
         let (sender, receiver) = oneshot::channel();
         self.check_result = Some(receiver);
-        let check = Check {
+        Some(AbortOnDrop(commands.node.host.spawn_behind("refold", Box::pin(check.run(sender)))))
+    }
+
+    /// The check of the digest, if some of the stored statements came from another executable.
+    fn check(&self, table: &Arc<TableState>, commands: &Arc<Commands>) -> Option<Check> {
+        let is_inherited = self.build? != commands.node.host.executable_hash()?;
+        is_inherited.then(|| Check {
             table: table.clone(),
             commands: commands.clone(),
             stored: self.digest.clone(),
             upto: self.upto,
-        };
-        Some(AbortOnDrop(host.spawn_behind("refold", Box::pin(check.run(sender)))))
+        })
     }
 
     /// Returns the digest with the statements of `transaction` added. `own_build` is the hash of this executable.
     ///
     /// This also collects the result of a finished background check. If that check has found a difference, the digest
-    /// begins anew, and the table's doubt is the only remaining record of the difference. So call this first and build
-    /// the proof afterwards, so that the proof includes the doubt.
+    /// begins anew, and only the table's provenance still knows of the difference. So call this first and build the
+    /// proof afterwards.
     pub(super) fn statements_with(
         &mut self,
         transaction: &Transaction<'_>,
@@ -123,7 +154,7 @@ impl Audit {
         let result = self.check_result.as_mut().and_then(|receiver| receiver.try_recv().ok());
         if let Some(differs) = result {
             if differs {
-                // Begin a new digest, so that the same change is not reported again. The proof keeps the doubt.
+                // Begin a new digest, so that the same change is not reported again. The proof keeps the lack.
                 self.move_to(self.upto, None);
             } else if !self.has_other_writer {
                 self.build = own_build;
@@ -158,14 +189,20 @@ struct Check {
 }
 
 impl Check {
-    /// Runs the check. On a difference, gives the table a doubt and then sends true to `result`.
+    /// Runs the check. On a difference, marks the table as incomplete and then sends true to `result`.
     ///
     /// The folds occupy the thread between two awaits, so this must run on a thread of its own.
     async fn run(self, result: oneshot::Sender<bool>) {
         match self.difference().await {
             Ok(difference) => {
-                if let Some(difference) = difference {
-                    self.table.provenance.set_doubt(Doubt::OtherStatements { difference }.key());
+                let provenance = &self.table.provenance;
+                if let Some(key) =
+                    difference.map(|difference| Doubt::OtherStatements { difference }.key())
+                    && !provenance.accepts(&key)
+                {
+                    provenance.set_lacks(format!(
+                        "the rows of this executable: {key}; restart the node to rebuild it"
+                    ));
                 }
                 let _ = result.send(difference.is_some());
                 // Make the next batch commit even if it changes no rows, so that it stores the result in the proof.

@@ -58,6 +58,13 @@ impl TableFile {
         open(tables, &self.backend, host, supervisor, limits, location).await
     }
 
+    /// True if `file` is the name of a copy of another version of this table.
+    pub(crate) fn is_other_version(&self, file: &str) -> bool {
+        let table = file.strip_suffix(".db").and_then(|stem| stem.rsplit_once('.'));
+        table.is_some_and(|(name, _)| name == self.table.definition.name)
+            && file != self.file_name()
+    }
+
     fn place(&self) -> TablePlace {
         let NodeContext { host, limits, journal, .. } = &*self.node;
         place_of(&self.table, &**host, limits, Some(&self.data_dir), journal.incarnation())

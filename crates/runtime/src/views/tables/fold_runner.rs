@@ -42,7 +42,7 @@ impl FoldRunner {
             Ok(_attempt) => {
                 let rows = self.work.time(|| fold_unsupervised(&self.table.definition, event))?;
                 let texts = rows.statements().iter().map(|statement| statement.sql);
-                self.table.varying_sql.check(texts);
+                self.table.varying_sql.check(texts)?;
                 Ok(rows)
             }
             Err(crashed) => {

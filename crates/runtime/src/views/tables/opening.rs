@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use catga_core::{TableBackend, TableError, TablePlace, TableStore};
 use catga_host::{Host, Task};
@@ -15,6 +16,7 @@ use super::fold_runner::FoldRunner;
 use super::notes::Notes;
 use super::queries::Queries;
 use super::{TableProjector, TableState, outside_writes};
+use crate::base::context::NodeContext;
 use crate::base::supervisor::{Supervisor, WorkKind};
 use crate::{Limits, StartFault};
 
@@ -34,7 +36,7 @@ struct Opening<'a> {
 /// `journal` is a pair: the node's data directory, if it has one, and the journal's incarnation.
 ///
 /// # Errors
-/// A fault for each table that cannot be opened, or has a statement that can never run.
+/// A fault for each table that cannot be opened, or has a statement that can never run or whose result varies.
 pub(crate) async fn open(
     tables: &[Arc<TableState>],
     backend: &Arc<dyn TableBackend>,
@@ -44,6 +46,15 @@ pub(crate) async fn open(
     journal: (Option<&Path>, u64),
 ) -> Result<Vec<TableProjector>, Vec<StartFault>> {
     let (data_dir, incarnation) = journal;
+    let varying = tables.iter().filter_map(|table| {
+        let why = table.varying_sql.check_declared().err()?;
+        Some(start_fault(table, why))
+    });
+    let varying: Vec<_> = varying.collect();
+    if !varying.is_empty() {
+        return Err(varying);
+    }
+
     let mut openings = Vec::new();
     for table in tables {
         let place = place_of(table, &**host, limits, data_dir, incarnation);
@@ -72,6 +83,36 @@ pub(crate) async fn open(
     if faults.is_empty() { Ok(projectors) } else { Err(faults) }
 }
 
+/// Closes the table of `former`, and opens an empty one beside it.
+pub(crate) async fn open_rebuild(
+    former: TableProjector,
+    backend: &Arc<dyn TableBackend>,
+    node: &NodeContext,
+    data_dir: Option<&Path>,
+) -> Result<TableProjector, Vec<StartFault>> {
+    let table = former.table.clone();
+    let former_proof = former.opened.proof.clone();
+    let former_store = table.queries.get().and_then(Queries::store);
+    drop(former);
+
+    table.rebuild.fetch_add(1, Ordering::Relaxed);
+    let NodeContext { host, supervisor, limits, journal, .. } = node;
+    let tables = std::slice::from_ref(&table);
+    let location = (data_dir, journal.incarnation());
+    let rebuild = open(tables, backend, host, supervisor, limits, location).await?.remove(0);
+    // Closing a database blocks.
+    let _ = host.spawn_thread("close tables", Box::pin(async move { drop(former_store) })).await;
+
+    // The new table has rows if another node that shares the database has begun it.
+    let proof = rebuild.opened.proof.as_ref();
+    let has_other_folds = proof.is_some_and(|proof| !table.provenance.has_folds_of(proof));
+    if has_other_folds || (proof.is_some() && proof == former_proof.as_ref()) {
+        let why = "it needs a rebuild, for which its database has no place: raise its version";
+        return Err(vec![start_fault(&table, why.to_owned())]);
+    }
+    Ok(rebuild)
+}
+
 /// Starts the thread that opens the database of `table`. The thread retries as long as the database is unavailable.
 fn start_opening<'a>(
     table: &'a Arc<TableState>,
@@ -87,13 +128,14 @@ fn start_opening<'a>(
     let backend = backend.clone();
     let work = fold_runner.work.clone();
     let thread_host = host.clone();
+    let thread_table = table.clone();
     let open = async move {
         // Compute the executable's hash now, so that no command has to wait for it later. The first call reads the
         // whole executable.
         thread_host.executable_hash();
         // The channel closes if the start of the node is cancelled.
         while !sender.is_closed() {
-            match open_one(&*backend, place.clone(), definition.statements).await {
+            match open_one(&*backend, place.clone(), &thread_table).await {
                 Err(TableError::Unavailable(why)) => thread_host.sleep(work.failed(&why)).await,
                 // The database is open, or no retry can help.
                 outcome => {
@@ -120,20 +162,30 @@ pub(super) fn place_of(
     let definition = &table.definition;
     let mut place =
         TablePlace::new(definition.name, definition.version, incarnation, definition.schema);
+    place.rebuild = table.rebuild.load(Ordering::Relaxed);
     place.dir = data_dir.and_then(|dir| host.files().real_path(&dir.join("tables")));
     place.now_ms = host.wall_ms();
     place.statement_timeout = limits.attempt_timeout;
     place
 }
 
-/// Makes one attempt to open a database, check `statements` against its schema, and read its notes.
+/// Makes one attempt to open the newest rebuild of `table`, check its statements against its schema, and read its notes.
 async fn open_one(
     backend: &dyn TableBackend,
-    place: TablePlace,
-    statements: &[&'static str],
+    mut place: TablePlace,
+    table: &TableState,
 ) -> OpenResult {
+    for stored in backend.stored(&place).await? {
+        if stored.version == place.version {
+            place.rebuild = place.rebuild.max(stored.rebuild);
+        } else {
+            table.provenance.note_former();
+        }
+    }
+    table.rebuild.store(place.rebuild, Ordering::Relaxed);
+
     let store = backend.open(place).await?;
-    for sql in statements {
+    for sql in table.definition.statements {
         store.prepare(sql).await.map_err(|error| match error {
             TableError::Statement { index, reason } => TableError::Statement {
                 index,

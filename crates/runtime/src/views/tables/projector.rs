@@ -18,9 +18,11 @@
 //! The leader usually does the writing, since it answers commands, and those wait for rows.
 //!
 //! The child modules:
+//! - `judging`: decides at the start whether the table must be rebuilt.
 //! - `writing`: writes one batch, or waits as a standby.
 //! - `position`: continues from the position in the database, at the start and after that position has moved.
 
+mod judging;
 mod position;
 mod writing;
 
@@ -31,6 +33,7 @@ use catga_core::{Fault, Offset, Position, Quarantined, RecordedEvent, TableStore
 use catga_host::timeout;
 use catga_journal::{Filter, Journal};
 
+pub(crate) use self::judging::Judgement;
 use self::writing::WriteOutcome;
 use super::TableState;
 use super::audit::Audit;
@@ -59,7 +62,7 @@ const REQUEST_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Folds events into the rows of one table.
 pub(crate) struct TableProjector {
-    table: Arc<TableState>,
+    pub(crate) table: Arc<TableState>,
     store: Arc<dyn TableStore>,
     fold_runner: FoldRunner,
     audit: Audit,
@@ -111,13 +114,13 @@ impl TableProjector {
     pub(crate) async fn run(mut self, commands: Arc<Commands>) {
         let mut miss_check =
             commands.node.misses.check_for_reader("table", self.table.definition.name);
-        // `resume` has stopped the table if its rows come from another journal.
+        // `judge` has stopped the table if its rows come from another journal.
         if self.table.stopped.get().is_some() {
             return;
         }
 
-        // The audit checks that this executable folds old events into the same statements as before. It runs in the
-        // background, and is aborted when this function returns.
+        // The audit checks that this executable folds old events into the same statements as before. If the start
+        // could not wait for it, it runs in the background, and is aborted when this function returns.
         let _audit = self.audit.start(&self.table, &commands);
         let host = &*commands.node.host;
         let journal = &*commands.node.journal;
@@ -252,7 +255,6 @@ impl TableProjector {
 
             let range = (batch.upto, page.upto);
             provenance.check_page(journal, range, &is_needed).await?;
-            provenance.check_names(commands.releases.name_collisions.get(), &page.events);
             let has_forgotten = provenance.forgotten.any(journal, range, &is_needed);
             miss_check.view_page(journal, batch.upto, has_forgotten).await;
             batch.add(page.events, page.upto);

@@ -3,7 +3,7 @@
 //! The projector publishes here how far it has folded, which effects have failed (its *dead letters*), and whether the
 //! table has stopped. Commands, queries, retention and the health check read that state.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -53,6 +53,8 @@ pub(crate) struct TableState {
     pub(crate) demand: Demand,
     /// Holds back commands while the table is too far behind.
     pub(crate) gate: Arc<TableGate>,
+    /// The [rebuild](catga_core::TablePlace::rebuild) of the table that this node uses.
+    pub(super) rebuild: AtomicU32,
     /// The position in the database, after which the next start begins to fold. It may be behind `folded`, since
     /// effects that change no rows need no transaction.
     stored: AtomicU64,
@@ -87,6 +89,7 @@ impl TableState {
             folded: Arc::default(),
             demand: Demand::default(),
             gate: Arc::new(TableGate::new(T::NAME)),
+            rebuild: AtomicU32::new(0),
             stored: AtomicU64::new(0),
             stopped: Stop::default(),
             required_position: AtomicU64::new(0),
@@ -180,7 +183,6 @@ impl TableState {
             found.push(FindingCode::ViewUnproven.finding(message).with("table", name));
         }
         found.extend(self.writes_outside.lock().clone());
-        found.extend(self.varying_sql.finding(name));
         self.provenance.add_findings(found);
     }
 }

@@ -6,18 +6,23 @@
 //! after a rollback. Release 1 copies `Refunded` too, so release 2 finds no gap.
 //!
 //! A type is copied only from the moment it is added to the record. If the cursor has already passed events of that
-//! type, a finding reports them as missing.
+//! type, the start is refused, unless the import has the type in `events_from_now`. The leader repeats the check
+//! before it adds the type, since a former release may have passed the first such event in the meantime.
 
 use catga_core::{Fault, FaultCode};
+use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 
 use super::Copier;
-use crate::FindingCode;
+use crate::StartFault;
+use crate::applications::bad_import;
 use crate::applications::copies::cursor::Cursor;
 use crate::applications::copies::event_type::EventType;
-use crate::applications::copies::page::{Read, SourcePlace};
-use crate::applications::copies::reader::read_page;
+use crate::applications::copies::page::{CopiedEffect, Read, SourcePlace};
+use crate::applications::copies::reader::{Importer, read_page};
+use crate::base::context::NodeContext;
 use crate::calls::{Calls, ImportRecord};
+use crate::command::lineage::{Lineage, is_resumed};
 use crate::maintenance::retention::importers::RECORD_INTERVAL;
 
 impl Copier {
@@ -71,48 +76,114 @@ impl Copier {
         Ok(())
     }
 
-    /// Reports a finding if the cursor has already passed events of the types that this release adds to `record`.
-    pub(super) async fn report_gap(
+    /// Refuses the start if this release adds a type of which the copy has passed events, or may have.
+    pub(crate) async fn check_at_start(&self, node: &NodeContext) -> Result<(), StartFault> {
+        let journal = &*node.journal;
+        let application = &self.link.application;
+        let record = ImportRecord::read(journal, application).await.map_err(StartFault::Journal)?;
+        let added = self.added_types(journal, &record).await.map_err(StartFault::Journal)?;
+        let Some(added) = added else { return Ok(()) };
+
+        let lineage = Lineage::read(journal).await.map_err(StartFault::Journal)?;
+        let is_resumed = is_resumed(journal).await.map_err(StartFault::Journal)?;
+        let problem = if !lineage.restores().is_empty() && !is_resumed {
+            "a restored journal cannot ask the source whether it has earlier ones".to_owned()
+        } else {
+            match self.has_passed(Importer::Starting(node), &record, &added).await {
+                Ok(false) => return Ok(()),
+                Ok(true) => "the source has earlier ones".to_owned(),
+                Err(fault) => {
+                    format!("the source cannot say whether it has earlier ones ({fault})")
+                }
+            }
+        };
+        Err(bad_import(application, added.refusal(&problem)))
+    }
+
+    /// Fails if this release adds a type to `record` of which the copy has passed events.
+    pub(super) async fn check_added_types(
         &self,
         calls: &Calls,
         record: &ImportRecord,
     ) -> Result<(), Fault> {
-        let node = &calls.node;
-        let is_new = |own: &&EventType| record.events.iter().all(|names| !own.has_one_of(names));
-        let events: Vec<_> =
-            self.events.0.iter().filter(is_new).map(EventType::joined_names).collect();
-        let cursor = Cursor::read(&*node.journal, &self.cursor).await?;
-        let Some(passed) = cursor.place else { return Ok(()) };
-        // There is nothing to report without new types, or for a `from_now` import, which never promised earlier
-        // events.
-        if events.is_empty() || !self.has_known_start(record) {
-            return Ok(());
-        }
-
-        // Ask the source for the first event of the new types, and compare its offset with the cursor.
-        let after = Some(SourcePlace::at_offset(record.begins_after));
-        let names = events.join("`, `");
-        let stored = passed.offset;
-        let read = Read { events, after, stored, has_erasures: false, ..self.read_of(record) };
-        let has_gap = match read_page(&self.link, calls, read).await {
-            Ok(page) => match page.effects.first() {
-                Some(first) => first.place.offset <= passed.offset,
-                // The source found none. If its search ended before it reached the cursor, assume a gap anyway.
-                None => page.upto.offset < passed.offset,
-            },
-            Err(fault) if fault.code() == FaultCode::Forgotten => true,
-            Err(fault) => return Err(fault),
-        };
-
-        if has_gap {
-            let application = &self.link.application;
-            let message = format!(
-                "`{names}` of `{application}` is copied from now on, and earlier ones are missing here; check the views \
-                 that fold them, and cancel the sagas that wait for one"
-            );
-            let finding = FindingCode::CopyIncomplete.finding(message);
-            node.findings.warn(finding.with("application", application));
+        if let Some(added) = self.added_types(calls.journal(), record).await?
+            && self.has_passed(Importer::Running(calls), record, &added).await?
+        {
+            return Err(Fault::internal(added.refusal("the source has earlier ones")));
         }
         Ok(())
+    }
+
+    /// The types that this release adds to a copy that has begun, and of which it needs all events.
+    async fn added_types(
+        &self,
+        journal: &dyn Journal,
+        record: &ImportRecord,
+    ) -> Result<Option<AddedTypes>, Fault> {
+        let mut events = Vec::new();
+        for own in &self.events.0 {
+            let is_recorded = record.events.iter().any(|names| own.has_one_of(names));
+            let begins_now = self.events_from_now.0.iter().any(|other| other.names == own.names);
+            if !is_recorded && !begins_now {
+                events.push(own.joined_names());
+            }
+        }
+        // A `from_now` import has never promised earlier events.
+        if events.is_empty() || !self.has_known_start(record) {
+            return Ok(None);
+        }
+        let cursor = Cursor::read(journal, &self.cursor).await?;
+        Ok(cursor.place.map(|place| AddedTypes { events, copied_upto: place.offset }))
+    }
+
+    /// Asks the source whether it has an event of the `added` types before the cursor, or has forgotten one.
+    async fn has_passed(
+        &self,
+        importer: Importer<'_>,
+        record: &ImportRecord,
+        added: &AddedTypes,
+    ) -> Result<bool, Fault> {
+        // A page also has the ends of streams, which were not asked for.
+        let is_passed = |effect: &CopiedEffect| {
+            effect.place.offset <= added.copied_upto
+                && effect.events.iter().any(|event| event.asked_as.is_some())
+        };
+        let mut after = SourcePlace::at_offset(record.begins_after);
+        while after.offset < added.copied_upto {
+            let read = Read {
+                events: added.events.clone(),
+                after: Some(after),
+                stored: added.copied_upto,
+                has_erasures: false,
+                ..self.read_of(record)
+            };
+            match read_page(&self.link, importer, read).await {
+                Ok(page) if page.effects.iter().any(is_passed) => return Ok(true),
+                // The history of the source ends before the cursor.
+                Ok(page) if page.upto.offset <= after.offset => break,
+                Ok(page) => after = page.upto,
+                Err(fault) if fault.code() == FaultCode::Forgotten => return Ok(true),
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The types that a release adds to an import.
+struct AddedTypes {
+    /// The joined names of each type.
+    events: Vec<String>,
+    /// The offset in the source up to which the copy has skipped these types.
+    copied_upto: u64,
+}
+
+impl AddedTypes {
+    fn refusal(&self, problem: &str) -> String {
+        format!(
+            "this release adds the events `{}`, and {problem}, which would never be copied. If no read model, \
+             subscriber or saga needs those, import their types with `.events_from_now::<(…,)>()`",
+            self.events.join("`, `")
+        )
     }
 }

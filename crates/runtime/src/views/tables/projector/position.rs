@@ -1,4 +1,4 @@
-//! Continues a table from the position in its database, after checking which journal and which folds made its rows.
+//! Continues a table from the position in its database.
 //!
 //! The projector *resumes* once, when the node starts. Later it *follows* the database whenever the position has moved
 //! without this node: forward if another node has folded, or back if the database has lost its newest transactions.
@@ -11,9 +11,8 @@ use catga_host::timeout;
 use catga_journal::Journal;
 
 use super::TableProjector;
-use crate::StartFault;
 use crate::command::Commands;
-use crate::views::provenance::{Origin, Proof};
+use crate::views::provenance::Proof;
 use crate::views::tables::notes::{HOW_TO_REBUILD, Notes};
 use crate::views::tables::stop::Setback;
 
@@ -22,47 +21,14 @@ use crate::views::tables::stop::Setback;
 const AHEAD_WAIT: Duration = Duration::from_millis(200);
 
 impl TableProjector {
-    /// Checks where the rows came from, and continues after them. Stops the table if they come from another journal.
-    ///
-    /// The journal must have applied everything that was committed when the database was opened.
-    ///
-    /// # Errors
-    /// If the fold for some event type was added or removed without raising the table's version, and the journal has an
-    /// event of that type at or before the table's position.
-    pub(crate) async fn resume(&mut self, journal: &dyn Journal) -> Result<(), StartFault> {
-        let mut notes = std::mem::take(&mut self.opened);
+    /// Continues after the rows that the database had when it was opened. Call [`judge`](Self::judge) first.
+    pub(crate) fn resume(&mut self, journal: &dyn Journal) {
+        let notes = std::mem::take(&mut self.opened);
         let provenance = &self.table.provenance;
-        let mut is_proof_current =
-            notes.proof.as_ref().is_some_and(|proof| provenance.has_folds_of(proof));
-
-        match provenance.origin(journal, notes.position, notes.proof.as_ref()).await {
-            Origin::Same => {}
-            Origin::OtherCode(doubt) => {
-                is_proof_current = false;
-                if let Some(proof) = &mut notes.proof {
-                    // The stored proof (the record of which journal and code produced the rows) names other code. Drop
-                    // its digest of the SQL statements, or the audit of that digest would report the same change again.
-                    proof.statements = None;
-                    // Apply the proof's old doubt (a reason why the rows may be wrong) now, and take it out of the
-                    // proof. Otherwise `move_to` below would apply it last, and overwrite the new doubt.
-                    if let Some(former_doubt) = proof.doubt.take() {
-                        provenance.set_doubt(former_doubt);
-                    }
-                }
-                provenance.set_doubt(doubt.key());
-            }
-            Origin::OtherEvents(name) => {
-                let reason = format!(
-                    "its fold of `{name}` was added or removed after such events: raise its version"
-                );
-                return Err(StartFault::Table { name: self.table.definition.name, reason });
-            }
-            Origin::OtherJournal => {
-                self.stop(other_journal_reason(notes.position), journal);
-                return Ok(());
-            }
-        }
-
+        // A finding may have been accepted, which the next proof must record.
+        let is_proof_current = notes.proof.as_ref().is_some_and(|proof| {
+            provenance.has_folds_of(proof) && proof.statements.is_some() && !proof.has_finding()
+        });
         if !is_proof_current && notes.position > Offset::ZERO && self.store.keeps_notes() {
             // Make the next batch commit even if it changes no rows, so that it stores a new proof.
             self.table.require_position(notes.position.next());
@@ -71,7 +37,6 @@ impl TableProjector {
             self.rebuilt_upto = journal.applied().get();
         }
         self.move_to(notes);
-        Ok(())
     }
 
     /// Continues after `position`, which was just read from the database. Fails with [`Setback::Stop`] if the rows come
@@ -168,7 +133,7 @@ impl TableProjector {
 /// The reason for stopping a table when its rows up to `position` come from another journal.
 ///
 /// The rows are not removed automatically, since they may be the last trace of acknowledged commands.
-fn other_journal_reason(position: Offset) -> String {
+pub(super) fn other_journal_reason(position: Offset) -> String {
     format!(
         "its rows up to offset {position} come from effects that the journal does not have, as after its store has \
          lost the newest ones, or if a copy of a data directory uses the same database; save the rows that you need, \
