@@ -156,6 +156,11 @@ fn a_former_version_is_removed_after_a_week() {
     open_at(1, 0xa, days(1));
     written(days(1));
     open_at(2, 0xa, days(30));
+    open_at(2, 0xa, days(99));
+    assert_eq!(files(dir.path()).len(), 3, "an empty table supersedes nothing");
+    let mut filled = place(Some(dir.path()), 2, SCHEMA);
+    filled.incarnation = 0xa;
+    write(&*done(Sqlite.open(filled)).expect("opened"), 0, 1, &sold("tea")).expect("written");
     open_at(2, 0xa, days(36));
     assert_eq!(files(dir.path()), ["sales.1-a.db", "sales.1-b.db", "sales.2-a.db"]);
     open_at(1, 0xa, days(36));

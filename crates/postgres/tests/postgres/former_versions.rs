@@ -46,7 +46,25 @@ async fn a_former_version_is_removed_a_week_after_its_last_use() {
     assert_eq!(schemas(&server).await, all, "the view of another program depends on it");
     execute(&server, "drop view public.report").await;
     open(2, 0xa).await;
+    assert_eq!(schemas(&server).await, all, "an empty table supersedes nothing");
+    execute(&server, "update sales_2_a.catga_progress set position = 1").await;
+    open(2, 0xa).await;
     assert_eq!(schemas(&server).await, all[1..]);
+}
+
+#[tokio::test]
+async fn a_rebuild_is_stored_and_listed_beside_the_former_table() {
+    let server = server(&[]);
+    let backend = Postgres::new(server.url());
+    let mut place = place(1, SCHEMA);
+    for (incarnation, rebuild) in [(0xb, 0), (0xa, 0), (0xa, 1)] {
+        place.incarnation = incarnation;
+        place.rebuild = rebuild;
+        drop(backend.open(place.clone()).await.expect("opened"));
+    }
+    assert_eq!(schemas(&server).await, ["sales_1_a", "sales_1_a_r1", "sales_1_b"]);
+    let stored = backend.stored(&place).await.expect("listed");
+    assert_eq!(Vec::from_iter(stored.iter().map(|found| found.rebuild)), [0, 1]);
 }
 
 #[tokio::test]

@@ -282,21 +282,58 @@ fn an_error_that_quotes_imported_data_does_not_outlast_the_erasure() {
     }
 }
 
+/// Copies a charge, after a signature that is not imported if `has_gap`. Then stops the importer, whose next release
+/// imports signatures too.
+async fn before_signatures(
+    host: &std::sync::Arc<catga_testkit::VirtualHost>,
+    has_gap: bool,
+) -> Shop {
+    let mut shop = Shop::without_saga(host).await;
+    if has_gap {
+        shop.node(PAYMENTS).send(Sign("Ann".to_owned())).await.expect("signed");
+    }
+    // The end of a stream is copied with any type of its aggregate, and is no gap.
+    shop.node(PAYMENTS).publish(Closed { account: 9 }).await.expect("recorded");
+    shop.node(PAYMENTS).send(Close(9)).await.expect("closed");
+    shop.node(PAYMENTS).send(Charge { cents: 1 }).await.expect("charged");
+    shop.assert_charges(ORDERS, &[1]).await;
+    shop.power_cut(ORDERS).await;
+    shop.configure = |import| import.events::<(Charged, Signed)>();
+    shop
+}
+
 #[test]
-fn a_type_that_is_imported_after_its_first_events_is_a_finding() {
+fn a_type_that_is_imported_after_its_first_events_is_refused_unless_it_begins_now() {
     for has_gap in [true, false] {
         run(1, async |host| {
-            let mut shop = Shop::without_saga(&host).await;
-            if has_gap {
-                shop.node(PAYMENTS).send(Sign("Ann".to_owned())).await.expect("signed");
+            let mut shop = before_signatures(&host, has_gap).await;
+            let started = shop.try_start(ORDERS).await;
+            assert_eq!(started.is_err(), has_gap);
+            if let Err(why) = started {
+                assert!(why.to_string().contains("adds the events `pay.signed`"), "{why}");
+                shop.configure =
+                    |import| import.events::<(Charged,)>().events_from_now::<(Signed,)>();
+                shop.restart(ORDERS).await;
             }
-            shop.node(PAYMENTS).send(Charge { cents: 1 }).await.expect("charged");
-            shop.assert_charges(ORDERS, &[1]).await;
-            shop.configure = |import| import.events::<(Charged, Signed)>();
-            shop.restart(ORDERS).await;
+            shop.node(PAYMENTS).send(Sign("Bob".to_owned())).await.expect("signed");
             shop.pass(10 * SECOND).await;
-            let findings = shop.node(ORDERS).health().findings;
-            assert_eq!(findings.iter().any(|it| it.code == "copy-incomplete"), has_gap);
+            let signed = shop.node(ORDERS).events().of::<Signed>().page(9).await.expect("a page");
+            assert_eq!((signed.events.len(), shop.node(ORDERS).health().findings), (1, vec![]));
         });
     }
+}
+
+#[test]
+fn a_copy_does_not_go_on_with_a_gap_that_the_start_could_not_see() {
+    run(1, async |host| {
+        let mut shop = before_signatures(&host, true).await;
+        shop.power_cut(PAYMENTS).await;
+        shop.restart(ORDERS).await;
+        shop.restart(PAYMENTS).await;
+        shop.node(PAYMENTS).send(Charge { cents: 2 }).await.expect("charged");
+        shop.pass(5 * MINUTE).await;
+        let reasons = shop.node(ORDERS).health().degraded.concat();
+        assert!(reasons.contains("`.events_from_now::<"), "{reasons}");
+        assert_eq!(charges(shop.node(ORDERS)).await, [1]);
+    });
 }

@@ -282,6 +282,10 @@ impl Shop {
     }
 
     async fn start_again(&mut self, application: usize) {
+        self.try_start(application).await.expect("it starts");
+    }
+
+    pub(crate) async fn try_start(&mut self, application: usize) -> Result<(), catga::StartError> {
         let till = self.till.clone();
         let mut builder = match application {
             ORDERS => orders(self.function, (self.configure)(import(&self.calls, "orders"))),
@@ -293,7 +297,8 @@ impl Shop {
         let keys = RootKeys::parse(&format!("{application}").repeat(64)).expect("a key");
         let builder = self.machines.assign(application, builder.personal_data(keys));
         let node = Box::pin(builder.data_dir(self.dirs[application]).start()).await;
-        self.nodes[application] = Some(node.expect("it starts"));
+        self.nodes[application] = Some(node?);
+        Ok(())
     }
 
     pub(crate) async fn back_up(&self, application: usize) {

@@ -122,7 +122,7 @@ fn steps_do_not_wait_for_a_first_read_after_a_move() {
 }
 
 #[test]
-fn an_event_that_one_side_reads_and_only_the_other_records_is_reported() {
+fn an_event_that_one_side_reads_and_only_the_other_records_stops_the_calls() {
     #[derive(Event, Serialize, Deserialize)]
     #[event(name = "order.noted", stream = Note, key = id)]
     struct Noted {
@@ -150,22 +150,26 @@ fn an_event_that_one_side_reads_and_only_the_other_records_is_reported() {
         lacking.shutdown().await;
         let import = import(&this.calls, "orders").events::<(Charged, Signed)>();
         let orders = this.start(reader(import), "/data").await;
-        let reported = async || {
+        let objection = async || {
             host.advance(2 * MINUTE).await;
-            let findings = orders.health().findings.into_iter();
-            let findings = findings.filter(|it| it.code == "event-not-imported");
-            findings.map(|it| it.message).collect::<Vec<_>>()
+            why_refused(&orders).await
         };
         // A send that was handed over closes an account.
-        let messages = reported().await;
-        assert_eq!(messages.len(), 1, "{messages:?}");
-        assert!(messages[0].starts_with("this application reads `pay.closed`"), "{messages:?}");
+        let first = objection().await;
+        assert!(first.contains("this application reads `pay.closed`"), "{first}");
+        assert!(orders.health().degraded.concat().contains("`pay.closed`"));
 
         orders.publish(Noted { id: 1 }).await.expect("recorded");
-        assert!(reported().await.concat().contains("`payments` reads `order.noted`"));
+        assert!(objection().await.contains("`payments` reads `order.noted`"));
         // An event of both sides is none that a side has lost.
         payments.publish(Noted { id: 2 }).await.expect("recorded");
-        assert_eq!(reported().await, messages);
+        assert_eq!(objection().await, first);
+        orders.shutdown().await;
+
+        let declared = crate::fixture::import(&this.calls, "orders").events::<(Charged, Signed)>();
+        let orders = this.start(reader(declared.recorded_by_both::<(Closed,)>()), "/data").await;
+        host.advance(2 * MINUTE).await;
+        orders.send(Charge { cents: 1 }).await.expect("it runs");
     });
 }
 

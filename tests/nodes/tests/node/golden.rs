@@ -109,6 +109,7 @@ fn golden() -> Vec<PathBuf> {
         "paused-sagas",
         "pauses",
         "postponed-saga",
+        "rebuilt-table",
         "receipts",
         "rejection-codes",
         "renamed-subscribers",

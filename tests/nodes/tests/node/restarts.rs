@@ -251,7 +251,7 @@ fn another_executable_folds_a_projection_again_once() {
 #[test]
 fn a_view_that_another_executable_cannot_fold_again_is_a_finding() {
     run(1, async |host| {
-        for (build, fee, expected) in [(1, 0, vec![]), (2, u64::MAX, vec!["view-unproven"])] {
+        for (build, fee, expected) in [(1, 0, vec![]), (2, u64::MAX, vec!["view-refolding"])] {
             host.set_build_id(build);
             RARE_FEE.set(fee);
             let (node, _) = start(&host, Catga::builder()).await;

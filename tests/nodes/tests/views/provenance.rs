@@ -1,8 +1,10 @@
-//! Derived state proves which journal and which folds it came from, or the node says that it is incomplete.
+//! Derived state proves which journal and which folds it came from, or the start is refused, or the node says
+//! that it is incomplete.
 
 mod forgotten_events;
 mod interrupted_writes;
 mod lagging_table;
+mod new_versions;
 mod other_behaviour;
 mod other_code;
 mod other_journal;
@@ -38,6 +40,17 @@ async fn restart_with(app: &mut TestApp, files: &[(PathBuf, Vec<u8>)]) {
         replace(app, path, content).await;
     }
     app.restart().await;
+}
+
+/// Why a node with the projection `P` does not start.
+async fn refusal<P: Projection>(host: &Arc<catga_testkit::VirtualHost>) -> String {
+    let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
+        n.projection::<P>();
+        Ledger::default()
+    });
+    let refusal = builder.start().await.expect_err("it is refused").to_string();
+    host.power_cut().await;
+    refusal
 }
 
 /// Starts a node with the projection `P`, makes `ops`, and returns what `read` finds and the findings at the start.

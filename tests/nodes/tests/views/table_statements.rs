@@ -11,7 +11,7 @@ use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::Host;
 use catga_sqlite::Sqlite;
 use catga_testkit::{VirtualHost, run};
-use catga_tests::{copy_dir, wait_until};
+use catga_tests::copy_dir;
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "article.sold", stream = Article, key = article)]
@@ -112,6 +112,15 @@ impl TableBackend for InDir {
         place.dir = Some(self.0.clone());
         Sqlite.open(place)
     }
+
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        let mut place = place.clone();
+        place.dir = Some(self.0.clone());
+        Box::pin(async move { Sqlite.stored(&place).await })
+    }
 }
 
 /// Starts a new executable, sells `articles`, and returns its findings. Then it discards the dead letters.
@@ -141,8 +150,21 @@ async fn release(
     findings
 }
 
+/// The lowest rate in each file of the table, oldest first.
+fn lowest_rates(dir: &Path) -> Vec<f64> {
+    let files =
+        std::fs::read_dir(dir).expect("a directory").map(|file| file.expect("listed").path());
+    let mut files: Vec<_> = files.filter(|file| file.extension() == Some("db".as_ref())).collect();
+    files.sort_by_key(|file| (file.as_os_str().len(), file.clone()));
+    let lowest = |file| {
+        let table = rusqlite::Connection::open(file).expect("a table");
+        table.query_row("select min(vat) from taxes", [], |row| row.get(0)).expect("rows")
+    };
+    files.into_iter().map(lowest).collect()
+}
+
 #[test]
-fn a_change_that_affects_one_event_is_a_finding() {
+fn a_change_that_affects_one_event_rebuilds_the_table_once() {
     run(1, async |host| {
         let dir = tempfile::tempdir().expect("a directory");
         let machine = (&host, dir.path());
@@ -152,29 +174,39 @@ fn a_change_that_affects_one_event_is_a_finding() {
         }
         BOOK_VAT.set(7.0);
         for _ in 0..2 {
-            assert_eq!(release(machine, []).await, ["view-unproven"]);
+            assert_eq!(release(machine, []).await, [""; 0]);
         }
+        assert_eq!(lowest_rates(dir.path()), [19.0, 7.0]);
     });
 }
 
 #[test]
-fn a_change_is_a_finding_although_other_events_are_forgotten() {
+fn a_change_is_refused_if_other_events_are_forgotten() {
     run(1, async |host| {
         let dir = tempfile::tempdir().expect("a directory");
         let machine = (&host, dir.path());
         release(machine, (21..=40).chain([LAST_COPY]).chain(41..=55).chain(1..=20)).await;
         assert_eq!(release(machine, [21]).await, [""; 0]);
         BOOK_VAT.set(7.0);
-        assert_eq!(release(machine, []).await, ["view-unproven"]);
+        host.set_build_id(9);
+        let builder = shop::<Taxes>().host(host.clone()).data_dir("/data");
+        let started = builder.tables(InDir(dir.path().to_owned())).start().await;
+        let why = started.expect_err("it is refused").to_string();
+        assert!(why.contains("its folds make other statements of earlier events"), "{why}");
+        host.power_cut().await;
+        BOOK_VAT.set(19.0);
+        assert_eq!(release(machine, []).await, [""; 0]);
+        assert_eq!(lowest_rates(dir.path()), [19.0]);
     });
 }
 
 #[test]
-fn values_that_vary_between_runs_are_no_finding() {
+fn values_that_vary_between_runs_rebuild_nothing() {
     run(1, async |host| {
         let dir = tempfile::tempdir().expect("a directory");
         release((&host, dir.path()), [1, VARYING]).await;
         assert_eq!(release((&host, dir.path()), []).await, [""; 0]);
+        assert_eq!(lowest_rates(dir.path()).len(), 1);
     });
 }
 
@@ -200,22 +232,23 @@ async fn the_stored_digest_of_statements_is_readable() {
     }
     for name in ["statements", "statement-ranges"] {
         let dir = tempfile::tempdir().expect("a directory");
-        copy_dir(
-            &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables").join(name),
-            dir.path(),
-        );
+        let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables").join(name);
+        copy_dir(&golden, dir.path());
         let node = shop::<ReducedTaxes>().data_dir(data(dir.path())).start().await.expect("starts");
-        wait_until("it has compared them", || node.health().degraded.concat().contains("taxes"))
-            .await;
-        let findings = node.health().degraded.concat();
-        assert!(findings.contains("(difference b825b1a919fd6244)"), "{findings}");
+        node.shutdown().await;
+        assert_eq!(lowest_rates(&dir.path().join("tables")), [19.0, 7.0]);
+
+        let same = tempfile::tempdir().expect("a directory");
+        copy_dir(&golden, same.path());
+        shop::<Taxes>().data_dir(data(same.path())).start().await.expect("starts").shutdown().await;
+        assert_eq!(lowest_rates(&same.path().join("tables")), [19.0]);
     }
 }
 
 #[test]
-fn sql_that_uses_the_clock_or_chance_is_reported_until_it_is_accepted() {
+fn sql_that_uses_the_clock_or_chance_is_refused_until_it_is_accepted() {
     const RANDOM: &str = "insert into log values ($1, random())";
-    macro_rules! findings {
+    macro_rules! refusal {
         ($schema:literal, $sql:expr, $accept:literal) => {{
             struct Log;
 
@@ -226,21 +259,30 @@ fn sql_that_uses_the_clock_or_chance_is_reported_until_it_is_accepted() {
                 }
             }
             run(1, async |host| {
-                let node = shop::<Log>().host(host).start().await.expect("it starts");
+                let node = match shop::<Log>().host(host).start().await {
+                    Ok(node) => node,
+                    Err(why) => return why.to_string(),
+                };
                 node.send(Sell { article: 1 }).await.expect("sold");
-                node.health().degraded.concat()
+                node.dead_letters("log")
+                    .await
+                    .expect("listed")
+                    .into_iter()
+                    .map(|it| it.error)
+                    .collect()
             })
         }};
     }
-    let by_default = findings!(
+    let by_default = refusal!(
         "create table log (a, b default current_timestamp)",
         "insert into log (a) values ($1)",
         "00000000"
     );
+    assert!(by_default.starts_with("the node cannot start"), "{by_default}");
     assert!(by_default.contains("`current_timestamp` in its schema"), "{by_default}");
-    let by_constant = findings!("create table log (a, b)", RANDOM, "00000000");
+    let by_constant = refusal!("create table log (a, b)", RANDOM, "00000000");
     assert!(by_constant.contains("accept = \"da922f45\""), "{by_constant}");
-    assert_eq!(findings!("create table log (a, b)", RANDOM, "da922f45"), "");
+    assert_eq!(refusal!("create table log (a, b)", RANDOM, "da922f45"), "");
 }
 
 #[tokio::test]
@@ -281,7 +323,7 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
 }
 
 #[test]
-fn sql_that_reads_what_another_event_left_in_the_connection_is_reported() {
+fn sql_that_reads_what_another_event_left_in_the_connection_is_a_dead_letter() {
     const ID: &str = "insert into log values (last_insert_rowid())";
     const COUNT: &str = "insert into log values (changes())";
     thread_local!(static ROWS: Cell<fn() -> Rows> = Cell::new(|| rows!(ID)));

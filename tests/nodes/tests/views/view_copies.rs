@@ -4,6 +4,7 @@ mod backups;
 mod by_hand;
 mod members;
 mod pace;
+mod rebuilt_tables;
 mod tables;
 
 use std::sync::Arc;

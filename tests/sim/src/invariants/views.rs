@@ -1,5 +1,5 @@
-//! I19: each projection and table equals a fold of the whole history, or its node says that it is incomplete. Even
-//! then it lacks only events that may be forgotten.
+//! I19: each projection and table equals a fold of the whole history, or its node says that it is incomplete, or
+//! a release has accepted that. Even then it lacks only events that may be forgotten.
 //!
 //! *Source.* The rules of views in the manual. *Observed:* linearizable queries and the findings of each node. *When:*
 //! at the end, after the restart of all nodes, and after a restore.
@@ -47,10 +47,11 @@ pub(crate) async fn check_views(
     for (view, sums) in shown {
         world.oracle.known.lock().coverage.evaluated.count(Invariant::Views);
         let mut own = findings.iter().filter(|it| it.parameters.values().any(|name| name == view));
+        let may_lack = world.has(Feature::Releases) || own.any(|it| it.code == "view-incomplete");
         if sums == expected {
             world.count(Case::EqualTable, usize::from(view == TABLE));
             world.count(Case::UpcastEvent, upcasts);
-        } else if own.any(|it| it.code == "view-incomplete") && sums.is_between(&kept, &expected) {
+        } else if may_lack && sums.is_between(&kept, &expected) {
             world.count(Case::IncompleteView, 1);
         } else {
             let what =

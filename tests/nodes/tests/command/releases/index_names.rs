@@ -103,16 +103,9 @@ async fn registered() -> tempfile::TempDir {
     dir
 }
 
-fn reported(node: &Node) -> Vec<String> {
-    let findings = node.health().findings.into_iter();
-    findings.filter(|it| it.code == "index-undeclared").map(|it| it.message).collect()
-}
-
-/// Asserts that the node reports only `former`, and refuses a claim with that remedy.
+/// Asserts that the node refuses a claim, and asks for the declaration of `former`.
 async fn assert_refuses(node: &Node, former: &str) {
     let remedy = format!("`.index({former})`");
-    let reported = reported(node);
-    assert!(matches!(&reported[..], [only] if only.contains(&remedy)), "{reported:?}");
     match node.send(Register(2)).await {
         Err(Failure::Fault(fault)) => assert!(fault.message().contains(&remedy), "{fault}"),
         answer => panic!("expected a fault: {answer:?}"),
@@ -143,7 +136,7 @@ async fn a_blind_index_with_another_name_or_other_digits_neither_hashes_nor_find
 }
 
 #[tokio::test]
-async fn a_new_index_works_beside_a_declared_one_and_a_rollback_reports_it() {
+async fn a_new_index_works_beside_a_declared_one_and_a_rollback_goes_on() {
     let dir = registered().await;
     let node = start(release(RENAMED, HASHES).index(EMAILS), dir.path()).await;
     assert_eq!(node.send(Register(2)).await, Ok(()));
@@ -151,7 +144,7 @@ async fn a_new_index_works_beside_a_declared_one_and_a_rollback_reports_it() {
     node.shutdown().await;
 
     let node = start(release(EMAILS, HASHES), dir.path()).await;
-    assert_eq!(reported(&node).len(), 1);
+    assert_eq!(node.health().findings, []);
     assert_eq!(node.send(Register(1)).await, Ok(()));
 }
 
@@ -164,11 +157,16 @@ async fn a_module_declares_its_own_indexes() {
 }
 
 #[tokio::test]
-async fn a_program_without_declarations_works_and_is_told_to_add_them() {
-    let node = undeclared(EMAILS, HASHES).start().await.expect("it starts");
+async fn a_program_without_declarations_works_and_cannot_rename_an_index() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(undeclared(EMAILS, HASHES), dir.path()).await;
     assert_eq!(node.send(Register(1)).await, Ok(()));
     assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
-    assert_eq!(reported(&node).len(), 2);
+    assert_eq!(node.health().findings, []);
+    node.shutdown().await;
+
+    let node = start(undeclared(RENAMED, HASHES), dir.path()).await;
+    assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
 }
 
 #[tokio::test]
@@ -178,13 +176,12 @@ async fn an_undeclared_index_beside_declared_ones_is_refused_and_leaves_no_recor
     let refused = node.send(Register(2)).await.expect_err("it is not declared");
     assert!(refused.to_string().contains(r#"`Unique::new("member/e-mail")` is not declared"#));
     assert!(HASHES.digits(4).find(&node.people(), "ann@example.com").await.is_err());
-    assert_eq!(reported(&node).len(), 2);
     node.shutdown().await;
     assert_eq!(start(release(EMAILS, HASHES), dir.path()).await.health().findings, []);
 }
 
 #[test]
-fn each_upgraded_member_reports_a_rename_and_no_leader_gives_a_value_twice() {
+fn no_leader_gives_a_value_twice_during_the_rollout_of_a_rename() {
     for is_balanced in [false, true] {
         run(1, async |host| {
             let cluster = TestCluster::on_raft(&host, 1, 3);
@@ -197,7 +194,6 @@ fn each_upgraded_member_reports_a_rename_and_no_leader_gives_a_value_twice() {
             assert_eq!(join_all((10..40).map(claim)).await.iter().flatten().count(), 1);
             for number in 0..3 {
                 cluster.restart(&mut nodes, number, builder(RENAMED), cluster.config(number)).await;
-                assert_eq!(reported(&nodes[number]).len(), 1);
                 assert!(nodes[number].send(Register(2)).await.is_err());
             }
             for node in &nodes {
@@ -234,7 +230,6 @@ fn a_lookup_fails_once_another_release_has_recorded_the_former_index() {
         let recorded = nodes[0].position().offset;
         cluster.wait_until("it is applied", || nodes[2].position().offset >= recorded).await;
         assert!(find().await.is_err());
-        assert_eq!(reported(&nodes[2]).len(), 1);
     });
 }
 
@@ -274,36 +269,33 @@ async fn stored_names_outlast_a_restore() {
     assert_refuses(&node, r#"BlindIndex::new("user/e-mail").digits(16)"#).await;
 }
 
-fn mixed(node: &Node) -> bool {
-    node.health().findings.iter().any(|it| it.code == "index-mixed")
-}
-
 /// `GOLDEN_INDEX_PARTS=DIR` writes such a directory.
 #[tokio::test]
-async fn a_value_with_another_number_of_parts_is_reported_unless_the_index_is_mixed() {
+async fn a_value_with_another_number_of_parts_is_refused_unless_the_index_is_mixed() {
     let (fresh, stored) = (registered().await, tempfile::tempdir().expect("a directory"));
     if let Some(to) = std::env::var_os("GOLDEN_INDEX_PARTS") {
         copy_dir(fresh.path(), Path::new(&to));
     }
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/index-parts"), stored.path());
     for dir in [fresh, stored] {
-        for (builder, is_reported) in [
+        for (builder, is_refused) in [
             (release(EMAILS, HASHES), true),
             (undeclared(EMAILS, HASHES), true),
             (undeclared(EMAILS, HASHES).mixed_index(EMAILS).mixed_index(HASHES), false),
         ] {
             let node = start(builder, dir.path()).await;
             assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
-            assert_eq!(node.send(UsePair {}).await, Ok([false; 4]));
-            assert!(HASHES.find(&node.people(), &PAIR).await.is_ok());
-            assert_eq!(mixed(&node), is_reported);
+            assert_eq!(node.send(UsePair {}).await, Ok([is_refused; 4]));
+            let found = HASHES.find(&node.people(), &PAIR).await;
+            let names_remedy = found.is_err_and(|fault| fault.message().contains("`.mixed_index("));
+            assert_eq!(names_remedy, is_refused);
             node.shutdown().await;
         }
     }
 }
 
 #[tokio::test]
-async fn an_index_of_an_earlier_build_learns_its_form_and_reports_another() {
+async fn an_index_of_an_earlier_build_learns_its_form_and_refuses_another() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/index-names"), dir);
@@ -311,6 +303,6 @@ async fn an_index_of_an_earlier_build_learns_its_form_and_reports_another() {
     restored.expect("restored");
     let node = start(release(EMAILS, HASHES), dir).await;
     node.resume_restored().await.expect("resumed");
-    assert_eq!((node.send(Register(1)).await, mixed(&node)), (Ok(()), false));
-    assert_eq!((node.send(UsePair {}).await, mixed(&node)), (Ok([false; 4]), true));
+    assert_eq!(node.send(Register(1)).await, Ok(()));
+    assert_eq!(node.send(UsePair {}).await, Ok([true; 4]));
 }

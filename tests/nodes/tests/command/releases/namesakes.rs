@@ -138,37 +138,6 @@ fn an_event_that_has_moved_with_a_new_version_is_still_read() {
     assert_eq!(read, (vec![100, 200], vec!["event-in-doubt"]));
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Orders(u64);
-
-#[projection(name = "orders")]
-impl Orders {
-    fn created(&mut self, _event: &Created) {
-        self.0 += 1;
-    }
-}
-
-#[test]
-fn a_view_that_has_skipped_an_event_in_doubt_says_so_after_a_restart() {
-    run(1, async |host| {
-        let start = async || {
-            let builder = Catga::builder().host(host.clone()).data_dir("/data").service(|n| {
-                n.projection::<Orders>();
-                Billing
-            });
-            builder.start().await.expect("it starts")
-        };
-        let node = start().await;
-        node.publish(Billed { id: 2 }).await.expect("recorded");
-        node.publish(Created { id: 1 }).await.expect("recorded");
-        node.host().sleep(SECOND).await;
-        node.shutdown().await;
-        host.power_cut().await;
-        let findings = start().await.health().findings;
-        assert!(findings.iter().any(|it| it.code == "view-unproven"), "{findings:?}");
-    });
-}
-
 #[test]
 fn a_former_name_with_an_undeclared_version_or_stream_is_reported() {
     let found = vec!["event-in-doubt"];

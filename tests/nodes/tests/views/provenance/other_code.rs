@@ -56,13 +56,10 @@ fn changed_folds_rebuild_a_projection_unless_that_would_lose_forgotten_events() 
         release::<Once>(&host, &[Create, Fill(3)], |it| it.0).await;
         assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (6, vec![]));
         assert_eq!(release::<Once>(&host, &[Fill(1), End], |it| it.0).await, (3, vec![]));
-        for _ in 0..2 {
-            assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (4, vec!["view-unproven"]));
+        for why in [refusal::<Twice>(&host).await, refusal::<WithLosses>(&host).await] {
+            assert!(why.contains("its folds have changed") && why.contains("`accept = "), "{why}");
         }
-        assert_eq!(
-            release::<WithLosses>(&host, &[], |it| it.0).await,
-            (4, vec!["view-incomplete", "view-unproven"])
-        );
+        assert_eq!(release::<Once>(&host, &[], |it| it.0).await, (4, vec![]));
         assert_eq!(release::<Open>(&host, &[], |it| it.0.len() as u64).await, (0, vec![]));
     });
 }
@@ -160,7 +157,7 @@ fn a_program_accepts_one_doubt_by_its_id() {
     run(1, async |host| {
         release::<Once>(&host, &[Create, Fill(3), End], |it| it.0).await;
         assert_eq!(release::<Accepted>(&host, &[], |it| it.0).await, (3, vec![]));
-        assert_eq!(release::<Twice>(&host, &[], |it| it.0).await, (3, vec!["view-unproven"]));
+        assert!(refusal::<Twice>(&host).await.contains("its folds have changed"));
     });
 }
 
@@ -173,12 +170,11 @@ fn folds_whose_bodies_are_swapped_rebuild_a_projection() {
 }
 
 #[test]
-fn an_added_or_removed_fold_of_forgotten_events_is_a_finding() {
+fn an_added_fold_of_forgotten_events_is_refused() {
     run(1, async |host| {
         release::<Once>(&host, &[Create, Fill(3), End], |it| it.0).await;
-        let unproven = (3, vec!["view-unproven"]);
-        assert_eq!(release::<WithCarried>(&host, &[], |it| it.0).await, unproven);
-        assert_eq!(release::<Once>(&host, &[], |it| it.0).await, unproven);
+        assert!(refusal::<WithCarried>(&host).await.contains("its folds have changed"));
+        assert_eq!(release::<Once>(&host, &[], |it| it.0).await, (3, vec![]));
     });
 }
 

@@ -50,7 +50,7 @@ total! {
 const FORGETTING: &[Op] = &[Create, Fill(3), BeginAgain, Fill(45)];
 
 #[test]
-fn a_called_function_that_changes_after_forgetting_is_a_finding() {
+fn a_called_function_that_changes_after_forgetting_fails_the_reads() {
     run(1, async |host| {
         host.set_build_id(1);
         release(&host, FORGETTING, Cheap::sum).await;
@@ -58,7 +58,7 @@ fn a_called_function_that_changes_after_forgetting_is_a_finding() {
         assert_eq!(release(&host, &[Fill(1)], Cheap::sum).await, (10, vec![]));
         host.set_build_id(3);
         for sum in [11, 13] {
-            assert_eq!(release(&host, &[Fill(1)], Dear::sum).await, (sum, vec!["view-unproven"]));
+            assert_eq!(release(&host, &[Fill(1)], Dear::sum).await, (sum, vec!["view-incomplete"]));
         }
     });
 }
@@ -69,7 +69,7 @@ fn another_executable_keeps_what_a_view_has_of_forgotten_events() {
         host.set_build_id(1);
         release::<Mistaken>(&host, FORGETTING, |it| it.0).await;
         host.set_build_id(2);
-        assert_eq!(release::<Mistaken>(&host, &[], |it| it.0).await, (48, vec!["view-unproven"]));
+        assert_eq!(release::<Mistaken>(&host, &[], |it| it.0).await, (48, vec!["view-incomplete"]));
         assert_eq!(release::<Total>(&host, &[], |it| it.0).await, (48, vec![]));
         assert_eq!(release::<Accepted>(&host, &[], |it| it.0).await, (48, vec![]));
     });
@@ -104,11 +104,10 @@ impl WithCarried {
 }
 
 #[test]
-fn the_declaration_excuses_no_other_lack() {
+fn the_declaration_lets_changed_folds_rebuild_a_projection() {
     run(1, async |host| {
         release::<WithCarried>(&host, FORGETTING, |it| it.0).await;
-        let incomplete = (248, vec!["view-incomplete"]);
-        assert_eq!(release::<Total>(&host, &[], |it| it.0).await, incomplete);
-        assert_eq!(release::<Mistaken>(&host, &[], |it| it.0).await, incomplete);
+        assert!(refusal::<Total>(&host).await.contains("its folds have changed"));
+        assert_eq!(release::<Mistaken>(&host, &[], |it| it.0).await, (45, vec![]));
     });
 }

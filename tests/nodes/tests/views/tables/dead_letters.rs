@@ -51,12 +51,9 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     assert_eq!(letters(&node).await, []);
     let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
     assert_eq!(node.ask(GetSales {}).await, Ok(all.clone()));
-    node.shutdown().await;
-    let node = start_v2(dir.path(), 9).await;
     assert_eq!(findings(&node), ["view-unproven"], "tea was stored after milk");
     node.shutdown().await;
 
-    std::fs::remove_dir_all(dir.path().join("tables")).expect("removed");
     let node = start_v2(dir.path(), 9).await;
     assert_eq!((node.ask(GetSales {}).await, letters(&node).await), (Ok(all), vec![]), "a rebuild");
     assert_eq!(findings(&node), [""; 0]);

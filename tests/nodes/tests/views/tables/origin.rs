@@ -33,14 +33,19 @@ struct Earlier;
 #[table(name = "sales", version = 1, schema = "sales.sql")]
 impl Earlier {
     fn sold(event: &Sold) -> Rows {
-        rows!("insert into sales values ($1, 1, $2)", event.sku, event.cents)
+        rows!(
+            "insert into sales values ($1, 1, $2) \
+             on conflict (sku) do update set pieces = pieces + 1, cents = cents + excluded.cents",
+            event.sku,
+            event.cents
+        )
     }
 }
 
 shop!(Earlier);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_fold_needs_a_new_version_only_if_the_table_has_passed_its_events() {
+async fn a_new_fold_rebuilds_a_table_only_if_that_has_passed_its_events() {
     let dir = tempfile::tempdir().expect("a directory");
     let earlier = async || {
         let builder = Catga::builder()
@@ -51,12 +56,16 @@ async fn a_new_fold_needs_a_new_version_only_if_the_table_has_passed_its_events(
     sell(&node, "tea", &[1]).await;
     node.shutdown().await;
     sell_and_stop(dir.path(), &["milk"]).await;
+    let files = || std::fs::read_dir(dir.path().join("tables")).expect("a directory").count();
+    assert_eq!(files(), 1);
     let node = earlier().await;
     node.send(Withdraw { sku: "tea".into() }).await.expect("withdrawn");
     sell(&node, "rice", &[1]).await;
     node.shutdown().await;
-    let refused = builder().data_dir(dir.path()).start().await.expect_err("tea is still there");
-    assert!(refused.to_string().contains("its fold of `till.withdrawn`"), "{refused}");
+    let node = start(dir.path()).await;
+    assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("milk", 1, 1), sale("rice", 1, 1)]));
+    node.shutdown().await;
+    assert_eq!(files(), 2);
 }
 
 struct Misspelt;

@@ -81,12 +81,13 @@ fn a_view_that_no_running_member_has_is_a_finding_until_a_later_start_gets_it() 
 }
 
 #[test]
-fn a_fetched_view_of_other_folds_is_a_finding() {
+fn a_fetched_view_of_other_folds_refuses_the_start() {
     run(1, async |test| {
         let cluster = TestCluster::on_server(&test, 1, 2);
         let first = cluster.start(0, till(|n| _ = n.projection::<NewestFirst>())).await;
         pay_and_forget(&first, 0..3).await;
-        assert_eq!(sales(&cluster.start(1, shop()).await).await, (3, vec!["view-unproven"]));
+        let why = cluster.try_start(1, shop()).await.expect_err("it is refused");
+        assert!(why.to_string().contains("its folds have changed"), "{why}");
     });
 }
 

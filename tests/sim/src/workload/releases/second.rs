@@ -61,7 +61,7 @@ impl Wallet {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Totals(Sums);
 
-#[projection(name = "sums", version = 2)]
+#[projection(name = "sums", version = 2, accept = "60b1c5ad")]
 impl Totals {
     fn changed(&mut self, event: &Changed) {
         self.0.add(event.account, event.moved_cents());
@@ -74,7 +74,7 @@ impl Totals {
 
 pub(crate) struct Entries;
 
-#[table(name = "entries", version = 2, schema = "entries.sql")]
+#[table(name = "entries", version = 2, schema = "entries.sql", accept = "d7a4570b")]
 impl Entries {
     fn changed(event: &Changed) -> Rows {
         insert(event.token, event.account, event.moved_cents())

@@ -76,7 +76,10 @@ impl Copier {
         Ok(())
     }
 
-    /// Refuses the start if this release adds a type of which the copy has passed events, or may have.
+    /// Refuses the start if this release adds a type of which the copy has passed events.
+    ///
+    /// A node must start while its source is down, and a restored journal must make no calls. In both cases, the
+    /// leader's own check keeps the copy from going on with a gap.
     pub(crate) async fn check_at_start(&self, node: &NodeContext) -> Result<(), StartFault> {
         let journal = &*node.journal;
         let application = &self.link.application;
@@ -85,19 +88,13 @@ impl Copier {
         let Some(added) = added else { return Ok(()) };
 
         let lineage = Lineage::read(journal).await.map_err(StartFault::Journal)?;
-        let is_resumed = is_resumed(journal).await.map_err(StartFault::Journal)?;
-        let problem = if !lineage.restores().is_empty() && !is_resumed {
-            "a restored journal cannot ask the source whether it has earlier ones".to_owned()
-        } else {
-            match self.has_passed(Importer::Starting(node), &record, &added).await {
-                Ok(false) => return Ok(()),
-                Ok(true) => "the source has earlier ones".to_owned(),
-                Err(fault) => {
-                    format!("the source cannot say whether it has earlier ones ({fault})")
-                }
-            }
-        };
-        Err(bad_import(application, added.refusal(&problem)))
+        let may_call = lineage.restores().is_empty()
+            || is_resumed(journal).await.map_err(StartFault::Journal)?;
+        if may_call && self.has_passed(Importer::Starting(node), &record, &added).await == Ok(true)
+        {
+            return Err(bad_import(application, added.refusal()));
+        }
+        Ok(())
     }
 
     /// Fails if this release adds a type to `record` of which the copy has passed events.
@@ -109,7 +106,7 @@ impl Copier {
         if let Some(added) = self.added_types(calls.journal(), record).await?
             && self.has_passed(Importer::Running(calls), record, &added).await?
         {
-            return Err(Fault::internal(added.refusal("the source has earlier ones")));
+            return Err(Fault::internal(added.refusal()));
         }
         Ok(())
     }
@@ -179,10 +176,10 @@ struct AddedTypes {
 }
 
 impl AddedTypes {
-    fn refusal(&self, problem: &str) -> String {
+    fn refusal(&self) -> String {
         format!(
-            "this release adds the events `{}`, and {problem}, which would never be copied. If no read model, \
-             subscriber or saga needs those, import their types with `.events_from_now::<(…,)>()`",
+            "this release adds the events `{}`, and the source has earlier ones, which would never be copied. \
+             If no read model, subscriber or saga needs those, import their types with `.events_from_now::<(…,)>()`",
             self.events.join("`, `")
         )
     }
