@@ -209,14 +209,12 @@ impl Commands {
         (self.stage_sends)(self, sends, sender)
     }
 
-    /// Checks a `command` that is about to be stored. Its handler will be looked up by name, so this raises a finding
-    /// if that handler takes an unrelated Rust type with the same command name.
-    pub(crate) fn check_type(&self, command: &EncodedCommand) {
-        if let Some(catalog) = self.catalog.get().and_then(Weak::upgrade)
-            && let Ok(entry) = catalog.get(&command.name)
-        {
-            entry.check_type(&self.node, command);
-        }
+    /// Checks a `command` that is about to be stored. Its handler will be looked up by name, so this fails if that
+    /// handler takes an unrelated Rust type. Returns true if it takes the very type of `command`.
+    pub(crate) fn check_type(&self, command: &EncodedCommand) -> Result<bool, String> {
+        let Some(catalog) = self.catalog.get().and_then(Weak::upgrade) else { return Ok(false) };
+        let Ok(entry) = catalog.get(&command.name) else { return Ok(false) };
+        if entry.is_type_of(command) { Ok(true) } else { entry.check_type(command).map(|()| false) }
     }
 
     /// The fill levels of the bounded tables and queues that commands use.

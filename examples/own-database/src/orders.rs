@@ -75,11 +75,12 @@ pub async fn insert_order(pool: &PgPool, new_order: NewOrder) -> sqlx::Result<Op
     let Some(order) = order else { return Ok(None) };
 
     // The saga begins if and only if this transaction commits. The arguments are the name of the command, the key of
-    // the saga, and the command as JSON.
-    sqlx::query("select catga.send($1, $2, $3)")
+    // the saga, the command as JSON, and its version.
+    sqlx::query("select catga.send($1, $2, $3, version => $4)")
         .bind(Fulfil::NAME)
         .bind(saga_key(order))
         .bind(json!(Fulfil { order }).to_string())
+        .bind(i64::from(Fulfil::VERSION))
         .execute(&mut *db)
         .await?;
     db.commit().await?;

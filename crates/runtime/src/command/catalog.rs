@@ -16,21 +16,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::panic_message;
 use catga_core::saga::StepResult;
+use catga_core::{Fault, panic_message};
 
 use self::entry::ReplyFromJson;
 pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, SagaHandler};
 pub(crate) use self::joined_handler::{JoinedError, JoinedHandler, JoinedHandlers};
 use super::stored::StoredCommand;
-use crate::Finding;
-use crate::base::context::NodeContext;
 use crate::base::job_error::JobError;
 use crate::base::shard_rule::ShardRule;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::Commands;
-use crate::command::releases::peer_fields::check_input;
-use crate::command::releases::renamed_fields::field_in_doubt;
 
 /// The result of one attempt at a send or a step.
 pub(crate) type AttemptResult = Result<StepResult, JobError>;
@@ -154,30 +150,22 @@ impl Catalog {
         })
     }
 
-    /// Returns a finding if the stored `command` has a field that this build seems to have renamed, and would ignore.
-    pub(crate) fn field_in_doubt(&self, command: &StoredCommand) -> Option<Finding> {
-        let entry = self.entries.get(&*command.name)?;
-        let doubt = || {
-            let payload = entry.schemas.payload_of(command).ok()?;
-            field_in_doubt(&command.name, "input", entry.reread, &payload)
-        };
-        // A panic is ignored here, since `entry_and_payload` reports it.
-        catch_unwind(AssertUnwindSafe(doubt)).ok()?
+    /// Checks that this build would drop no value of `command`, which another release may have stored. It passes if the
+    /// command is unknown.
+    pub(crate) fn check_whole(&self, command: &StoredCommand) -> Result<(), Fault> {
+        let Some(entry) = self.entries.get(&*command.name) else { return Ok(()) };
+        entry.schemas.check_whole(command.schema, &command.payload)
     }
 
-    /// Raises a finding if this build ignores a field of `command`, which is about to run. A command of another version
-    /// is not checked, since a new version may drop fields on purpose.
-    pub(crate) fn check_fields(&self, node: &NodeContext, command: &StoredCommand) {
-        let StoredCommand { name, schema, payload } = command;
-        if let Some(entry) = self.entries.get(&**name)
-            && entry.schemas.version == *schema
-        {
-            check_input(node, name, entry.reread, entry.schemas.digest, payload);
-        }
+    /// Fails if this build cannot run the stored `command`, or would drop one of its values.
+    pub(crate) fn check_stored(&self, command: &StoredCommand) -> Result<(), String> {
+        self.check_whole(command).map_err(|fault| fault.message().to_owned())?;
+        self.entry_and_payload(command).map(drop)
     }
 
-    /// Fails if this build cannot run `command` as a compensation.
+    /// Fails if this build cannot run the stored `command` as a compensation.
     pub(crate) fn check_compensation(&self, command: &StoredCommand) -> Result<(), String> {
+        self.check_whole(command).map_err(|fault| fault.message().to_owned())?;
         self.entry_of_compensation(command).map(drop)
     }
 

@@ -190,11 +190,6 @@ impl CommandPath {
             }
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
-                // If another build has encoded the answer, look for renamed fields, which this build would silently
-                // ignore.
-                if !self.versions.is_own_build(&self.commands.node, answer.build) {
-                    (self.versions.check_peer_answer)(&self.commands.node, &answer.outcome);
-                }
                 run.typed
                     .decode_answer(&self.versions, run.payload, &answer.outcome, answer.offset)
                     .map_err(|failure| run.call.mark_if_in_doubt(failure))
@@ -217,8 +212,6 @@ impl CommandPath {
         // An earlier release or a peer may have encoded the answer, so look for renamed fields.
         if self.commands.releases.is_before_start(offset) {
             (self.versions.check_stored_answer)(&self.commands.node, outcome);
-        } else if self.commands.node.peers.is_some() {
-            (self.versions.check_peer_answer)(&self.commands.node, outcome);
         }
         run.typed.decode_answer(&self.versions, run.payload, outcome, Some(offset))
     }

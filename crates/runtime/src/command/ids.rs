@@ -123,6 +123,11 @@ impl MessageIds {
         Err(Fault::new(FaultCode::StorageFull, message))
     }
 
+    /// The current session, which no other process has.
+    pub(crate) fn session(&self) -> SessionId {
+        self.session.id()
+    }
+
     /// False while the journal has been too full to open a session since this node started.
     pub(crate) fn has_session(&self) -> bool {
         self.session.was_opened()

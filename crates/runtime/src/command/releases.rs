@@ -32,7 +32,7 @@
 //! 3. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
 //!    from an [`event_sample`].
 //! 4. [`added_tags`] adds the tags that an older node leaves out of its events, or reports that they are missing.
-//! 5. [`renamed_fields`] reports renamed fields in stored data, and [`peer_fields`] in the messages of peers.
+//! 5. [`renamed_fields`] reports renamed fields in stored data.
 //! 6. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
 //!    [`payload_tree`].
 //!
@@ -52,7 +52,6 @@ mod gate;
 mod moved_events;
 pub(crate) mod name_collisions;
 mod payload_tree;
-pub(crate) mod peer_fields;
 mod registrations;
 pub(crate) mod renamed_fields;
 mod schema;

@@ -5,12 +5,13 @@
 //! again in the current schema.
 //!
 //! [`CommandSchemas`] has the schemas of one command and its reply, and also compares a stored command with a new one.
+//! It also finds a value that this build would drop, such as a field that a newer release has added.
 //! [`payload_schemas`] upcasts either kind of payload.
 
 mod payload_schemas;
 
 use bytes::Bytes;
-use catga_core::{Format, Request};
+use catga_core::{Fault, FaultCode, Format, Request, Schema};
 
 pub(crate) use self::payload_schemas::PayloadSchemas;
 use super::stored::StoredCommand;
@@ -27,6 +28,9 @@ pub(crate) struct CommandSchemas {
     pub(crate) order: fn(&[u8]) -> Option<PayloadOrder>,
     pub(crate) command: &'static PayloadSchemas,
     pub(crate) reply: &'static PayloadSchemas,
+    /// The fields of the command, and those of its past schemas.
+    fields: &'static Schema,
+    past_fields: &'static [Schema],
 }
 
 impl CommandSchemas {
@@ -39,7 +43,37 @@ impl CommandSchemas {
             order: command.order,
             command,
             reply,
+            fields: const { &Schema::of_command::<M>() },
+            past_fields: M::PAST_SCHEMAS,
         }
+    }
+
+    /// Checks that this build would drop no value of a command that was encoded as `payload` under `version`. A command
+    /// that is run without one of its values does something else: a refund of 500 cents then pays the whole price.
+    ///
+    /// # Errors
+    /// `upgrade-pending`, with the field and the line that retires it.
+    pub(crate) fn check_whole(&self, version: u32, payload: &[u8]) -> Result<(), Fault> {
+        let name = self.fields.name;
+        if version > self.version {
+            let message = format!("the stored command `{name}` {}", self.too_new(version));
+            return Err(Fault::new(FaultCode::UpgradePending, message));
+        }
+
+        let past = self.command.past_that_reads(version, payload);
+        let schema = match past {
+            None => Some(self.fields),
+            // A past schema that the program decodes by hand has no known fields.
+            Some(past) => self.past_fields.iter().find(|schema| schema.version == past),
+        };
+        match schema.and_then(|schema| schema.unread(payload)) {
+            None => Ok(()),
+            Some(field) => Err(unread_field(name, past, &field)),
+        }
+    }
+
+    fn too_new(&self, version: u32) -> String {
+        format!("has version {version}, and this release supports versions up to {}", self.version)
     }
 
     /// Upcasts the payload of a stored command to the current schema.
@@ -106,14 +140,26 @@ impl CommandSchemas {
         payload: &Bytes,
     ) -> Result<Bytes, String> {
         if schema > self.version {
-            return Err(format!(
-                "has version {schema}, and this release supports versions up to {}",
-                self.version
-            ));
+            return Err(self.too_new(schema));
         }
         let upcast = schemas.upcast_stored(schema, payload).unwrap_or_else(|| Ok(payload.clone()));
         upcast.map_err(|why| format!("cannot be upcast from version {schema}: {why}"))
     }
+}
+
+/// The fault of the command `name`, which has a value in a `field` that this release lacks. `past` is the version of the
+/// past schema that would have read the command.
+#[cold]
+pub(crate) fn unread_field(name: &str, past: Option<u32>, field: &str) -> Fault {
+    let attribute = match past {
+        None => "its `#[command(…)]`".to_owned(),
+        Some(version) => format!("the `#[past(…)]` of its version {version}"),
+    };
+    let message = format!(
+        "`{name}` has a value in `{field}`, which this release would drop; run a release that has it, or if it was \
+         removed on purpose, add `retired = [\"{field}\"]` to {attribute}"
+    );
+    Fault::new(FaultCode::UpgradePending, message)
 }
 
 /// The first version of `M` with the current reply schema; zero if that schema has never changed.

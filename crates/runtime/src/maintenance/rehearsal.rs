@@ -9,7 +9,6 @@
 //! - [`rehearse_at_start`] checks a limited number of jobs on each starting node, and raises the finding
 //!   `rehearsal-failed`. It repeats the rehearsal until no job fails.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,17 +18,15 @@ use catga_journal::Journal;
 use serde::Serialize;
 
 use crate::base::supervisor::WorkKind;
-use crate::command::Commands;
 use crate::command::catalog::Catalog;
 use crate::sagas::records::instance::Instance;
-use crate::sagas::records::upcast::fields_in_doubt;
 use crate::sagas::replay::check::check;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
 use crate::sends::SendRecord;
-use crate::{Finding, FindingCode, sagas, sends};
+use crate::{FindingCode, sagas, sends};
 
 /// In one rehearsal, a running node checks at most this many sends, and at most this many sagas.
 const NODE_JOBS_MAX: usize = 10_000;
@@ -60,13 +57,9 @@ pub struct Rehearsal {
     pub failed: usize,
     /// The first 100 sagas and sends that this build cannot run, each with its name and the reason.
     pub findings: Vec<String>,
-    /// Up to 100 signs that a saga may pause later, or that this build has renamed a field.
+    /// Up to 100 signs that a saga may pause later.
     pub warnings: Vec<String>,
 }
-
-/// The findings about fields that this build may have renamed. The key is the text of the finding, so that many jobs
-/// with the same field give one finding.
-type FieldsInDoubt = BTreeMap<String, Finding>;
 
 /// Checks all sagas and sends in `journal`, without a running node.
 pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
@@ -103,7 +96,6 @@ async fn check_jobs(
     // not know: another node may handle them.
     let is_balanced = commands.is_some_and(|commands| commands.balancer.balance.is_some());
     let must_check = |command: &str| !is_balanced || catalog.get(command).is_ok();
-    let mut doubts = FieldsInDoubt::new();
 
     let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
     while is_within_limits(rehearsal.sends)
@@ -112,10 +104,8 @@ async fn check_jobs(
         rehearsal.sends += 1;
         let command = &send.record.command;
         if must_check(&command.name) {
-            let result = inspect(send_inspector.as_ref(), &send.name, &mut || {
-                doubts.extend(catalog.field_in_doubt(command).map(keyed_by_text));
-                catalog.entry_and_payload(command).map(drop)
-            });
+            let result =
+                inspect(send_inspector.as_ref(), &send.name, &mut || catalog.check_stored(command));
             rehearsal.add_result("send", &send.name, result);
         }
     }
@@ -135,10 +125,7 @@ async fn check_jobs(
         {
             let mut warnings = Vec::new();
             let result = inspect(saga_inspector.as_ref(), &open.name, &mut || {
-                let stored_fields = fields_in_doubt(catalog, &saga.history);
-                doubts.extend(stored_fields.into_iter().map(keyed_by_text));
-                let mut add_doubt = |finding| doubts.extend([keyed_by_text(finding)]);
-                check(catalog, &saga, build, &mut warnings, &mut add_doubt)
+                check(catalog, &saga, build, &mut warnings)
             });
             rehearsal.add_result("saga", &open.name, result);
             for warning in &warnings {
@@ -147,13 +134,7 @@ async fn check_jobs(
         }
     }
 
-    rehearsal.report_doubts(doubts, commands);
     Ok(rehearsal)
-}
-
-/// Makes `finding` an entry of [`FieldsInDoubt`].
-fn keyed_by_text(finding: Finding) -> (String, Finding) {
-    (finding.to_string(), finding)
 }
 
 /// Runs `check` for the job `name`.
@@ -255,17 +236,5 @@ impl Rehearsal {
         {
             self.warnings.push(format!("saga {saga}: {warning}"));
         }
-    }
-
-    /// Raises each of `doubts` as a finding of the running node that `commands` belongs to. Without a node, they become
-    /// warnings of this rehearsal.
-    fn report_doubts(&mut self, doubts: FieldsInDoubt, commands: Option<&Commands>) {
-        for (text, finding) in doubts {
-            match commands {
-                Some(commands) => commands.node.findings.warn(finding),
-                None => self.warnings.push(text),
-            }
-        }
-        self.warnings.truncate(FINDINGS_MAX);
     }
 }

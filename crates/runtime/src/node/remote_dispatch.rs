@@ -23,7 +23,6 @@ use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::faults::secret_reply;
 use crate::command::forward::CommandParts;
-use crate::command::releases::peer_fields;
 use crate::command::views::Views;
 use crate::sagas::{SagaRuntime, call_saga};
 
@@ -140,11 +139,6 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         call.enter(Stage::Show);
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
-        // If the answer comes from another build, check its fields. That build may have renamed one, which decoding
-        // alone might not notice.
-        if !versions.is_own_build(&commands.node, answer.build) {
-            peer_fields::check_answer::<M>(&commands.node, &answer.outcome);
-        }
         versions
             .decode::<M>(&payload, &answer.outcome, answer.offset)
             .map_err(|failure| call.mark_if_in_doubt(failure))

@@ -8,16 +8,13 @@ use crate::command::stored::StoredCommand;
 
 /// Converts a command that the program has made to its form in a record.
 ///
-/// If this node's handler for the command's name takes an unrelated Rust type, this raises a finding, but does not
-/// fail.
-///
 /// # Errors
-/// When the command is too large.
+/// When the command is too large, or this node's handler for its name takes an unrelated Rust type.
 pub(crate) fn to_stored(
     commands: &Commands,
     command: &EncodedCommand,
 ) -> Result<StoredCommand, String> {
-    commands.check_type(command);
+    commands.check_type(command)?;
     check_size(commands, command)?;
     Ok(command.into())
 }

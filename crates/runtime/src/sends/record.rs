@@ -95,6 +95,9 @@ pub(crate) struct SendRecord {
     /// True if the program had declared its tenants. A send without a tenant is then meant to have none.
     #[prost(bool, tag = "27")]
     pub(super) knows_tenants: bool,
+    /// The session of the process that has encoded the command from its handler's own type; otherwise zero.
+    #[prost(uint64, tag = "28")]
+    pub(super) written_in: u64,
 }
 
 impl SendRecord {
@@ -117,6 +120,13 @@ impl SendRecord {
             knows_tenants: commands.node.has_tenants(),
             ..Self::default()
         }
+    }
+
+    /// True if this process has encoded the command, and so reads each of its values.
+    pub(super) fn is_written_here(&self, commands: &Commands) -> bool {
+        self.written_in != 0
+            && self.written_in == commands.ids.session().0
+            && self.incarnation == commands.node.journal.incarnation()
     }
 
     /// True for a send from before the program had tenants, unless another application may have it already. That one

@@ -24,6 +24,7 @@ mod occurrence;
 mod record;
 mod status;
 
+use std::any::type_name;
 use std::time::Duration;
 
 use catga_core::{Command, EncodedCommand, Fault, Retry, SendPolicy, Timestamp, check_tenant_name};
@@ -78,6 +79,8 @@ pub struct Schedule {
     tenant: Option<String>,
     /// The name of the command.
     command: &'static str,
+    /// The name of the command's Rust type, and its version.
+    command_type: (&'static str, u32),
     make: MakeCommand,
     run: Run,
 }
@@ -143,6 +146,7 @@ impl Schedule {
             policy: SendPolicy::default(),
             tenant: None,
             command: C::NAME,
+            command_type: (type_name::<C>(), C::VERSION),
             make: Box::new(move |at| EncodedCommand::of(&command(at))),
             run: CheckedSchedule::run_boxed,
         }
@@ -182,7 +186,8 @@ impl Schedule {
         has_tenants: bool,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self { name, text, cron, missed, policy, tenant, command, make, run } = self;
+        let Self { name, text, cron, missed, policy, tenant, command, command_type, make, run } =
+            self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
         if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {
@@ -192,6 +197,9 @@ impl Schedule {
             return Err(invalid("another schedule has this name".to_owned()));
         }
         catalog.check_source_of(command).map_err(invalid)?;
+        let (rust_name, version) = command_type;
+        let entry = catalog.get(command).map_err(invalid)?;
+        entry.check_sender(command, rust_name, version).map_err(invalid)?;
         policy.check().map_err(invalid)?;
         if let Some(tenant) = &tenant {
             check_tenant_name(tenant).map_err(invalid)?;

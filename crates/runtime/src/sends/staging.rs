@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Due, Fault, FaultCode, StagedSend, Timestamp};
+use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timestamp};
 
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
@@ -19,7 +19,7 @@ use crate::command::sends::names::check_commands;
 use crate::command::sends::{Cause, SendOrigin};
 use crate::command::stored::StoredContext;
 use crate::scheduler::limiter::Limit;
-use crate::scheduler::stored_command::to_stored;
+use crate::scheduler::stored_command::check_size;
 use crate::scheduler::time::Now;
 
 /// Returns the writes for the `sends` of one transaction.
@@ -52,9 +52,7 @@ pub(crate) fn stage(
                 check_names_of_job(commands, command, sender.context).map_err(Fault::invalid)?;
                 let origin = origin_of_send(&sender.origin, index, command);
                 let is_of_series = series.contains(&*command.name);
-                let command = to_stored(commands, command)
-                    .map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
-                let mut record = SendRecord::new(commands, &origin, command, context.clone());
+                let mut record = record_of(commands, &origin, command, context.clone())?;
                 if tenant.is_some() {
                     record.context.tenant.clone_from(tenant);
                 }
@@ -150,4 +148,20 @@ fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
         }
     }
     series
+}
+
+/// The record of a send of `command`, without its options.
+fn record_of(
+    commands: &Commands,
+    origin: &str,
+    command: &EncodedCommand,
+    context: StoredContext,
+) -> Result<SendRecord, Fault> {
+    let has_own_type = commands.check_type(command).map_err(Fault::invalid)?;
+    check_size(commands, command).map_err(|why| Fault::new(FaultCode::AnswerTooLarge, why))?;
+    let mut record = SendRecord::new(commands, origin, command.into(), context);
+    if has_own_type {
+        record.written_in = commands.ids.session().0;
+    }
+    Ok(record)
 }

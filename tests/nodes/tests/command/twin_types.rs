@@ -1,7 +1,7 @@
 //! Types of commands that the journal cannot tell apart.
 
+use catga::Schedule;
 use catga::bridges::{Inbox, MemoryBroker};
-use catga::{Builder, Schedule};
 use catga_tests::office::*;
 
 /// Copied from [`Note`] with its name.
@@ -32,29 +32,46 @@ const STRIKE: Function = function!(|saga, _, number| match number {
     _ => saga.send(note("a")).compensate(Strike::default()).await,
 });
 
-fn is_found(configure: fn(Builder) -> Builder, stage: fn(&mut Tx)) -> bool {
+#[test]
+fn a_job_with_the_name_of_another_command_is_refused() {
     run(1, async |host| {
-        let app = TestApp::start_with(&host, STRIKE, configure).await;
-        app.transact(stage).await.expect("sent");
-        app.pass(2 * MINUTE).await;
-        app.finds("command-name-shared")
-    })
+        let app = TestApp::start(&host, STRIKE).await;
+        let failure = app.transact(|tx| _ = tx.send(Strike::default())).await.expect_err("refused");
+        assert!(failure.to_string().contains("give each its own `name`"), "{failure}");
+    });
 }
 
 #[test]
-fn a_command_with_the_name_of_another_is_a_finding() {
-    assert!(is_found(|it| it, |tx| _ = tx.send(Strike::default())));
-    assert!(is_found(|it| it, |tx| _ = tx.send(Flow { number: 0 })));
-    assert!(is_found(|it| it, |tx| _ = tx.send(Flow { number: 1 })));
-    let scheduled =
-        |it: Builder| it.schedule_with(Schedule::new("strike", "* * * * *", |_| Strike::default()));
-    assert!(is_found(scheduled, |_| {}));
+fn a_step_or_a_compensation_with_the_name_of_another_command_pauses_its_saga() {
+    for number in [0, 1] {
+        run(1, async move |host| {
+            let app = TestApp::start(&host, STRIKE).await;
+            app.transact(move |tx| _ = tx.send(Flow { number })).await.expect("sent");
+            app.pass(2 * MINUTE).await;
+            let sagas = app.node().sagas().list(None, "", 10).await.expect("listed").items;
+            let reason = sagas[0].reason.as_deref().unwrap_or_default();
+            assert!(reason.contains("give each its own `name`"), "{reason}");
+        });
+    }
 }
 
 #[test]
-fn a_copy_or_another_version_of_a_command_is_no_finding() {
-    assert!(!is_found(|it| it, |tx| _ = tx.send(copy::Note::default())));
-    assert!(!is_found(|it| it, |tx| _ = tx.send(copy::NoteV2::default())));
+fn a_schedule_of_a_command_with_the_name_of_another_prevents_the_start() {
+    run(1, async |host| {
+        let schedule = Schedule::new("strike", "* * * * *", |_| Strike::default());
+        let builder = TestApp::start(&host, STRIKE).await.builder().schedule_with(schedule);
+        let error = builder.start().await.expect_err("refused").to_string();
+        assert!(error.contains("Strike"), "{error}");
+    });
+}
+
+#[test]
+fn a_copy_or_another_version_of_a_command_can_be_sent() {
+    run(1, async |host| {
+        let app = TestApp::start(&host, STRIKE).await;
+        app.transact(|tx| _ = tx.send(copy::Note::default())).await.expect("sent");
+        app.transact(|tx| _ = tx.send(copy::NoteV2::default())).await.expect("sent");
+    });
 }
 
 #[test]

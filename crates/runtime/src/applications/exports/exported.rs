@@ -50,7 +50,7 @@ pub(crate) struct ExportedMessage {
     pub(super) is_command: bool,
     pub(super) schemas: CommandSchemas,
     /// Points to [`body::to_payload`].
-    to_payload: fn(&NodeContext, &CallHeaders, Bytes) -> Result<Bytes, Fault>,
+    to_payload: fn(&CallHeaders, Bytes) -> Result<Bytes, Fault>,
     dispatch: DispatchFn,
     /// Converts the answer that the journal has recorded at an offset into the current schema.
     pub(super) recorded: fn(&RecordedOutcome, Offset) -> Said,
@@ -140,7 +140,7 @@ impl ExportedMessage {
                 format!("`{name}` has {} bytes, and the limit of the callee is {most}", body.len());
             return Err(Fault::new(FaultCode::CommandTooLarge, message));
         }
-        (self.to_payload)(node, headers, body)
+        (self.to_payload)(headers, body)
     }
 
     /// Begins or joins a saga, and waits only for [`BRIEF_WAIT`]. If the saga has not ended by then, the answer is the

@@ -9,10 +9,7 @@ use catga_core::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 use catga_host::BoxFuture;
 
 use super::AttemptResult;
-use crate::FindingCode;
-use crate::base::context::NodeContext;
 use crate::base::message_type::without_path;
-use crate::command::releases::renamed_fields::Reader;
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
@@ -83,11 +80,6 @@ pub(crate) struct CatalogEntry {
     pub(crate) reply_since: LazyLock<u32>,
     /// Checks that a payload of the current schema can be decoded.
     pub(super) check: fn(&[u8]) -> Result<(), String>,
-    /// Decodes a command and encodes it again, which reveals the fields that this build ignores. The next two fields do
-    /// the same for a reply and for a rejection.
-    pub(super) reread: Reader,
-    pub(crate) reread_reply: Reader,
-    pub(crate) reread_rejection: Reader,
     /// The text of an encoded rejection, or the reason why it cannot be decoded.
     pub(crate) rejection: fn(&EncodedRejection) -> String,
     /// The code of an encoded rejection; `None` if it cannot be decoded.
@@ -103,24 +95,31 @@ impl CatalogEntry {
         self.sharded.is_some()
     }
 
-    /// Raises a finding if `command` has the name of this entry, but seems to be an unrelated Rust type.
+    /// True if `command` was encoded from the very type that the handler takes.
+    pub(crate) fn is_type_of(&self, command: &EncodedCommand) -> bool {
+        command.rust_name == self.rust_name && command.schema == self.schemas.version
+    }
+
+    /// Checks a `command` that is about to be stored, and whose handler is then looked up by its name.
+    pub(crate) fn check_type(&self, command: &EncodedCommand) -> Result<(), String> {
+        self.check_sender(&command.name, command.rust_name, command.schema)
+    }
+
+    /// Fails if the Rust type `sent`, which has `version` of the command `name`, is unrelated to the handler's type.
     ///
-    /// Two cases raise no finding: the types differ only in their module, as `a::Charge` and `b::Charge` do, or
-    /// `command` has another version than this entry.
-    pub(crate) fn check_type(&self, node: &NodeContext, command: &EncodedCommand) {
-        let name = &*command.name;
-        let sent = command.rust_name;
+    /// It is related if the two differ only in their module, as `a::Charge` and `b::Charge` do, or if it has another
+    /// version.
+    pub(crate) fn check_sender(&self, name: &str, sent: &str, version: u32) -> Result<(), String> {
         let handled = self.rust_name;
-        let is_unrelated = sent != handled
-            && command.schema == self.schemas.version
-            && without_path(sent) != without_path(handled);
-        if is_unrelated {
-            let message = format!(
-                "`{sent}` is sent as `{name}`, so the handler of `{handled}` runs it; give each its own `name`, or if \
-                 they are one command, give both types the same name"
-            );
-            node.findings
-                .warn(FindingCode::CommandNameShared.finding(message).with("command", name));
+        if sent == handled
+            || version != self.schemas.version
+            || without_path(sent) == without_path(handled)
+        {
+            return Ok(());
         }
+        Err(format!(
+            "`{sent}` is sent as `{name}`, so the handler of `{handled}` would run it; give each its own `name`, or if \
+             they are one command, give both types the same name"
+        ))
     }
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use catga_core::saga::{Driver, StepResult};
 use catga_core::{
     CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection, Envelope,
-    Fault, Format, Handle, Journalled, Request, Reread, Slot, encoded,
+    Fault, Format, Handle, Journalled, Request, Slot, encoded,
 };
 
 use super::Catalog;
@@ -101,9 +101,6 @@ impl Catalog {
             schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),
-            reread: Reread::of::<M::Format, M>,
-            reread_reply: Reread::of::<M::Format, M::Reply>,
-            reread_rejection: Reread::of::<M::Format, M::Error>,
             rejection: rejection_text::<M::Format, M::Error>,
             rejection_code: rejection_code::<M::Format, M::Error>,
             is_forbidden: is_forbidden::<M::Format, M::Error>,

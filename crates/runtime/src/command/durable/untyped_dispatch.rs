@@ -20,6 +20,8 @@ use super::run::{Execution, Run};
 use super::typed_call::{CallOf, LayeredService, TypedCall, UntypedAnswer};
 use crate::base::context::check_incarnation;
 use crate::base::telemetry::{CommandOrigin, CommandResult, Stopwatch};
+use crate::command::Commands;
+use crate::command::admission::AdmittedCommand;
 use crate::command::catalog::JoinedHandlers;
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler, RemoteHandlers,
@@ -93,12 +95,7 @@ impl UntypedDispatch {
 
         let payload = match versions.received(command.version, &command.payload) {
             Ok(payload) => payload,
-            // The sender has the handler too, and has forwarded the command only to queue it here. After this response,
-            // the sender runs the command itself.
-            Err(fault) if command.placement == Placement::Queue => {
-                return ForwardResponse::retry(fault);
-            }
-            Err(fault) => return ForwardResponse::failed(fault),
+            Err(fault) => return refusal(command, fault),
         };
 
         let remaining = context.deadline.unwrap_or(commands.node.limits.deadline);
@@ -111,9 +108,11 @@ impl UntypedDispatch {
             Run { path: &self.path, typed: &mut *typed, payload: &payload, context, call };
         run.call.stopwatch = stopwatch;
 
-        // If the command comes from another build, report any field that this build would silently ignore.
-        if !versions.is_own_build(&commands.node, command.build) {
-            (versions.check_peer_command)(&commands.node, &payload);
+        if !versions.is_own_build(&commands.node, command.build)
+            && let Err(unread) = versions.schemas.check_whole(command.version, &command.payload)
+            && let Err(fault) = Box::pin(unless_recorded(commands, &run.call, unread)).await
+        {
+            return refusal(command, fault);
         }
 
         // The peer may have sent the command before, to this leader or to an earlier one.
@@ -131,6 +130,27 @@ impl UntypedDispatch {
         };
         response_for(&mut run, routed, is_routed)
     }
+}
+
+/// The response to a `command` that this release cannot read.
+fn refusal(command: &ForwardedCommand, fault: Fault) -> ForwardResponse {
+    // The sender has the handler too, and has forwarded the command only to queue it here. After this response, the
+    // sender runs the command itself.
+    if command.placement == Placement::Queue {
+        return ForwardResponse::retry(fault);
+    }
+    ForwardResponse::failed(fault)
+}
+
+/// Fails with `unread`, unless `call` is a retry whose answer is recorded. Another release may have run the command, so
+/// its retry must not be told that it was not executed.
+async fn unless_recorded(
+    commands: &Commands,
+    call: &AdmittedCommand<'_>,
+    unread: Fault,
+) -> Result<(), Fault> {
+    let journal = commands.node.current_journal().await?;
+    journal.recorded(call.id, call.key.as_ref()).await?.map(drop).ok_or(unread)
 }
 
 /// Ends the measurement of the command `id`, and adds the durations of its stages to the answer in `response`.

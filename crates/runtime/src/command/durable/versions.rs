@@ -14,6 +14,8 @@
 
 mod added_fields;
 
+use std::any::TypeId;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
@@ -30,7 +32,7 @@ use crate::base::context::NodeContext;
 use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::SentVersion;
-use crate::command::releases::{peer_fields, renamed_fields};
+use crate::command::releases::renamed_fields;
 use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 
 /// The schemas of one command type, and the functions that compare its payloads with those of other builds.
@@ -38,7 +40,7 @@ use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 /// The function pointers hide the Rust type of the command, so that the methods are compiled once for all commands.
 pub(crate) struct CommandVersions {
     pub(super) name: &'static str,
-    schemas: CommandSchemas,
+    pub(super) schemas: CommandSchemas,
     /// Computed lazily, since finding the past schemas means trying every lower version number.
     past: OnceLock<PastVersions>,
     /// Caches the result of `build_of`.
@@ -46,10 +48,6 @@ pub(crate) struct CommandVersions {
     build_of: fn(&NodeContext) -> u64,
     has_added_field: fn(&PayloadSchemas, u32, &[u8]) -> bool,
     rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
-    /// Reports a field that this build ignores in a command of a peer.
-    pub(super) check_peer_command: fn(&NodeContext, &[u8]),
-    /// Reports a renamed field in an answer that a peer may have encoded.
-    pub(super) check_peer_answer: fn(&NodeContext, &RecordedOutcome),
     /// Reports a renamed field in an answer that was recorded before this node started.
     pub(super) check_stored_answer: fn(&NodeContext, &RecordedOutcome),
 }
@@ -67,11 +65,9 @@ impl CommandVersions {
             schemas: CommandSchemas::of::<M>(),
             past: OnceLock::new(),
             build: OnceLock::new(),
-            build_of: peer_fields::build_of::<M>,
+            build_of: build_of::<M>,
             has_added_field: has_added_field::<M::Format>,
             rejection_without_data: rejection_without_data::<M::Format>,
-            check_peer_command: peer_fields::check_command::<M>,
-            check_peer_answer: peer_fields::check_answer::<M>,
             check_stored_answer: renamed_fields::check_answer::<M>,
         }
     }
@@ -295,6 +291,12 @@ impl CommandVersions {
         );
         Fault::new(FaultCode::UpgradePending, message)
     }
+}
+
+/// A hash of this node's executable and the type `M`; zero if the host does not know its build.
+fn build_of<M: Request>(node: &NodeContext) -> u64 {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    node.host.build_id().map_or(0, |build| hasher.hash_one((build, TypeId::of::<M>())))
 }
 
 /// Accepts a rejection of another version only if it has no fields.

@@ -96,6 +96,19 @@ impl PayloadSchemas {
         self.read(Some(next), payload).ok()
     }
 
+    /// The schema that [`upcast_stored`](Self::upcast_stored) applies to `payload`: a version with a past schema, or
+    /// `None` for the current one.
+    pub(super) fn past_that_reads(&self, version: u32, payload: &[u8]) -> Option<u32> {
+        if (self.has_past)(version) {
+            return Some(version);
+        }
+        if version == 0 {
+            return None;
+        }
+        let if_past = |later: u32| (self.has_past)(later).then_some(later);
+        next_past(version, self.version, if_past).filter(|next| self.decodes(*next, payload))
+    }
+
     /// Upcasts a payload whose version is unknown, by trying the `past` schemas and the current one.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use super::open_steps::awaited_in;
 use crate::base::stored_texts::cancel_reason::BY_DEADLINE;
 use crate::sagas::records::event::SagaChange;
 use crate::sagas::records::record::Blocker;
+use crate::sagas::records::upcast::check_commands;
 use crate::sagas::replay::function::Function;
 
 /// Once the pending events exceed this size, the worker commits them before the saga continues.
@@ -175,8 +176,9 @@ impl Machine {
     fn start_function(&self) -> Result<Box<Function>, Blocker> {
         let catalog = &self.run.scheduler.catalog;
         let node = &self.run.scheduler.node;
-        if self.run.may_be_of_other_build() {
-            catalog.check_fields(node, &self.run.saga.history.began.input);
+        // A saga that this process has just begun has no value of another release.
+        if self.run.saga.loaded_upto.0 > 0 {
+            check_commands(catalog, &self.run.saga.history).map_err(Blocker::by_code)?;
         }
         Ok(Box::new(Function::start(catalog, &self.run.saga, node.host.build_id())?))
     }

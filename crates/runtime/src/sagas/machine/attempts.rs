@@ -113,9 +113,6 @@ impl Attempts {
                     continue;
                 }
             }
-            if run.may_be_of_other_build() {
-                run.check_fields(step, function.as_deref());
-            }
 
             let scheduler = &*run.scheduler;
             let command = run.command_of(step, function.as_deref());

@@ -80,7 +80,7 @@ impl Run {
         if let Some(command) = compensation {
             let stored = plan.compensation.insert(command.into());
             let entry = self.scheduler.catalog.entry_of_compensation(stored)?;
-            entry.check_type(&self.scheduler.node, command);
+            entry.check_type(command)?;
             check_size(&self.scheduler.commands, command)?;
             check_names_of_job(&self.scheduler.commands, command, &self.context)?;
         }
@@ -102,7 +102,7 @@ impl Run {
 
         check_size(&self.scheduler.commands, command)?;
         let entry = self.scheduler.catalog.get(&command.name)?;
-        entry.check_type(&self.scheduler.node, command);
+        entry.check_type(command)?;
 
         let runs_in_other_shard =
             || entry.is_sharded() && self.scheduler.catalog.callee_of(&command.into()).is_some();

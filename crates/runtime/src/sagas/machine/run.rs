@@ -113,12 +113,6 @@ impl Run {
         }
     }
 
-    /// True if another build may have recorded parts of the run. False if this process has just begun the saga, or if
-    /// this build has planned all steps.
-    pub(super) fn may_be_of_other_build(&self) -> bool {
-        self.saga.loaded_upto.0 > 0 && !self.is_same_build()
-    }
-
     /// True if the build of this node has planned all steps of the run.
     pub(super) fn is_same_build(&self) -> bool {
         self.saga.record.build.is_some()
@@ -128,20 +122,6 @@ impl Run {
     /// True if this application is linked to others, so that one of them may run a step.
     pub(super) fn has_links(&self) -> bool {
         !self.sagas.calls.links.0.is_empty()
-    }
-
-    /// Warns if the recorded command of `step` has a field that this build would ignore. Once the function has ended,
-    /// it checks the step's compensation instead.
-    pub(super) fn check_fields(&self, step: u32, function: Option<&Function>) {
-        let scheduler = &*self.scheduler;
-        let plan = &self.step(step).plan;
-        if function.is_none() {
-            if let Some(compensation) = &plan.compensation {
-                scheduler.catalog.check_fields(&scheduler.node, compensation);
-            }
-        } else if let Some(command) = plan.kept_command() {
-            scheduler.catalog.check_fields(&scheduler.node, &command);
-        }
     }
 
     /// The command that an attempt at `step` runs: the step's own command, or its compensation once the function has

@@ -64,7 +64,7 @@ pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, 
 
     let mut warnings = Vec::new();
     // Pass no build id (`None`), and discard (`drop`) the findings about fields that may have been renamed.
-    let mut replay = |saga: &Instance| check(catalog, saga, None, &mut warnings, &mut drop);
+    let mut replay = |saga: &Instance| check(catalog, saga, None, &mut warnings);
     let mut before_end = Ok(());
     for (index, payload) in run.events.iter().enumerate() {
         let event: SagaEvent = decode(&run.stream, payload)?;

@@ -5,22 +5,18 @@
 //! function's request, and the recorded reply before it is delivered. A [`StoredResult`] keeps the schema with which it
 //! was recorded, while a [`StepResult`] is always in the current schema.
 //!
-//! A release may also have renamed a field without raising the version. [`fields_in_doubt`] and [`result_in_doubt`]
-//! look for such [renamed fields](crate::command::releases::renamed_fields).
+//! Another release may also have recorded a value that this one would drop. [`check_commands`] and [`check_call`] find
+//! such values, and the saga then pauses until a release reads them.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
-use catga_core::saga::{Action, StepRequest, StepResult};
+use catga_core::saga::{StepRequest, StepResult};
 use catga_core::{
     Answer, DomainError, EncodedCommand, Fault, FaultCode, Format, Outcome, Request, Wire,
 };
 
 use super::event::{Plan, StoredResult};
 use super::run_history::{RecordedStep, RunHistory};
-use crate::Finding;
 use crate::command::catalog::Catalog;
 use crate::command::payload_order::PayloadOrder;
-use crate::command::releases::renamed_fields::field_in_doubt;
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;
 
@@ -144,54 +140,33 @@ fn decode_as<F: Format, R: Wire, E: DomainError>(
     })?
 }
 
-/// Returns findings about fields that this build may have renamed. Checks the run's input, its compensations, and the
-/// answers of its commands.
-pub(crate) fn fields_in_doubt(catalog: &Catalog, history: &RunHistory) -> Vec<Finding> {
-    let in_answers = history.steps.iter().filter_map(|step| {
-        let name = step.plan.command()?;
-        let result = step.result()?;
-        let entry = catalog.get(name).ok()?;
-        match current_result(catalog, &step.plan, result).ok()? {
-            StepResult::Reply(reply) => field_in_doubt(name, "reply", entry.reread_reply, &reply),
-            StepResult::Rejection(error) => {
-                field_in_doubt(name, "rejection", entry.reread_rejection, &error.payload)
-            }
-            _ => None,
+/// Fails if this build would drop a value of the run's input, or of a command that an open step has yet to run.
+pub(crate) fn check_commands(catalog: &Catalog, history: &RunHistory) -> Result<(), String> {
+    let check = |command: &StoredCommand| {
+        catalog.check_whole(command).map_err(|fault| fault.message().to_owned())
+    };
+    check(&history.began.input)?;
+    for step in &history.steps {
+        if step.is_open()
+            && !step.is_input_accepted
+            && let Some(command) = step.plan.kept_command()
+        {
+            check(&command)?;
         }
-    });
-
-    let compensations = history.steps.iter().filter_map(|step| step.plan.compensation.as_ref());
-    let commands = compensations.chain([&history.began.input]);
-    let in_commands = commands.filter_map(|command| catalog.field_in_doubt(command));
-    in_commands.chain(in_answers).collect()
+    }
+    Ok(())
 }
 
-/// A finding about a field that this build may have renamed in the result of a call, or in an awaited event.
+/// Fails if this build would drop a value of the result that `saga.run` has recorded for `step`.
 ///
-/// The catalog does not know the Rust types of these payloads. They come from `request`, which a replay has matched to
-/// the step `number`.
-pub(crate) fn result_in_doubt(
-    history: &RunHistory,
-    number: u32,
-    request: &StepRequest,
-) -> Option<Finding> {
-    let saga = &history.began.input.name;
-    let step = history.step(number);
-    let result = step.result()?.to_result(&step.plan.target);
-
-    match (result, &request.action) {
-        (StepResult::Reply(reply), _) => field_in_doubt(saga, "result", request.reread?, &reply),
-        (StepResult::Event(event), Action::Event(matcher)) => {
-            let shape = (matcher.shape)();
-            // A panic of the program's code is ignored here, since the replay reports it.
-            let reads_directly =
-                catch_unwind(AssertUnwindSafe(|| (shape.reads_directly)(&event))).ok()?;
-            // Skip an event that is upcast from a past schema, since its fields are expected to differ.
-            if !reads_directly {
-                return None;
-            }
-            field_in_doubt(saga, "event", shape.reread, &event.payload)
-        }
-        _ => None,
-    }
+/// The catalog does not know the Rust type of such a result. It comes from `request`, which has claimed the step.
+pub(crate) fn check_call(step: &RecordedStep, request: &StepRequest) -> Result<(), String> {
+    let (Some(unread), Some(result)) = (request.unread, step.result()) else { return Ok(()) };
+    let StepResult::Reply(reply) = result.to_result(&step.plan.target) else { return Ok(()) };
+    let Some(field) = unread(&reply) else { return Ok(()) };
+    Err(format!(
+        "the recorded result of step `{}` has a value in `{field}`, which this release would drop; keep that field, or \
+         an alias of it, until such sagas have ended",
+        step.plan.label()
+    ))
 }

@@ -8,23 +8,20 @@ use std::sync::Arc;
 use catga_core::saga::Action;
 
 use super::function::Function;
-use crate::Finding;
 use crate::command::catalog::Catalog;
 use crate::sagas::records::event::StepKind;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::{RunHistory, RunOutcome};
-use crate::sagas::records::upcast::{current_result, result_in_doubt};
+use crate::sagas::records::upcast::{check_commands, current_result};
 
 /// Checks that this build can continue `saga`. The error is the reason why the saga would be blocked.
 ///
-/// What may pause the saga later, depending on results that it does not have yet, is put into `warnings`. Suspected
-/// renames of fields are passed to `report_field`.
+/// What may pause the saga later, depending on results that it does not have yet, is put into `warnings`.
 pub(crate) fn check(
     catalog: &Arc<Catalog>,
     saga: &Instance,
     build: Option<u64>,
     warnings: &mut Vec<String>,
-    report_field: &mut dyn FnMut(Finding),
 ) -> Result<(), String> {
     let history = &saga.history;
     check_recorded_compensations(catalog, history)?;
@@ -32,20 +29,15 @@ pub(crate) fn check(
     // A function that has ended is never replayed again.
     match &history.outcome {
         Some(RunOutcome::Answered(_)) => return Ok(()),
-        Some(RunOutcome::Continued(input)) => return catalog.entry_and_payload(input).map(drop),
+        Some(RunOutcome::Continued(input)) => return catalog.check_stored(input),
         None => {}
     }
 
+    check_commands(catalog, history)?;
     let mut function = Function::start(catalog, saga, build).map_err(|block| block.reason)?;
     function.claims = Some(Vec::new());
     let answer = function.replay(history).map_err(|block| block.reason)?;
     function.check_dropped_events(history).map_err(|block| block.reason)?;
-
-    for claim in function.claims.iter().flatten() {
-        if let Some(finding) = result_in_doubt(history, claim.step, &claim.request) {
-            report_field(finding);
-        }
-    }
 
     warnings.clear();
     if !function.has_ended(answer.as_ref()) {

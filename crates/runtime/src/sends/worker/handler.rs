@@ -50,11 +50,14 @@ impl DueSend<'_> {
         let record = &self.send.record;
         let commands = &scheduler.commands;
         let command = &record.command;
+        // `upgrade-pending` counts as an outage of the node, so the send waits without becoming a dead letter.
+        if !record.is_written_here(commands) {
+            scheduler.catalog.check_whole(command).map_err(JobError::transient)?;
+        }
         // If this build cannot decode the command, the error is transient, since another release may be able to decode
         // it.
         let (entry, payload) =
             scheduler.catalog.entry_and_payload(command).map_err(JobError::transient_because)?;
-        scheduler.catalog.check_fields(&commands.node, command);
         if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
             return Err(JobError::permanent_because(NO_SAGA.to_owned()).with_own(OwnError::NoSaga));
         }

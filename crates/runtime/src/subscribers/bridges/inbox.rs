@@ -52,6 +52,7 @@ mod tenant;
 mod topic_intake;
 mod waiting_rows;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +94,9 @@ pub struct Inbox {
     mappings: Vec<CommandMapping>,
     /// True if a message that maps to no command is skipped, instead of becoming a dead letter.
     ignores_others: bool,
+    ignores_unknown_fields: bool,
+    /// For some commands, by name: the version of a message that names none.
+    assumed_versions: BTreeMap<&'static str, u32>,
     trusts_personal: bool,
     /// True if messages are known by their ids: each needs one, and the ids of its sends derive from it. Otherwise they
     /// are known by their offsets, and an id only reveals a message that was published twice.
@@ -133,6 +137,8 @@ impl Inbox {
             source,
             mappings: Vec::new(),
             ignores_others: false,
+            ignores_unknown_fields: false,
+            assumed_versions: BTreeMap::new(),
             trusts_personal: false,
             // A queue has no offsets, so only the id reveals a redelivery.
             relies_on_ids: is_queue,
@@ -152,8 +158,11 @@ impl Inbox {
     /// also decodes messages without a type, unless they are empty, as the tombstones of Kafka are.
     ///
     /// The type is the CloudEvents attribute `type`, or else a header or an AMQP property of that name. Another header,
-    /// such as Spring's `__TypeId__`, needs [`map`](Self::map). Unlike a route, an inbox ignores unknown fields by
-    /// default.
+    /// such as Spring's `__TypeId__`, needs [`map`](Self::map).
+    ///
+    /// A message with a value in a field that `C` lacks waits for a release that has the field, unless the inbox
+    /// [ignores such fields](Self::ignore_unknown_fields). If `C` has a past schema, a message without a version becomes
+    /// a dead letter, unless the inbox [assumes one](Self::assume_version).
     ///
     /// For a row of the program's own database, a past version is upcast. That fails if the command uses MessagePack,
     /// the default, and the past version has a `Uuid` or a map with numbers as keys. Decode such rows with `map` and
@@ -185,6 +194,21 @@ impl Inbox {
     /// that has its command.
     pub fn ignore_others(self) -> Self {
         Self { ignores_others: true, ..self }
+    }
+
+    /// Runs a message even if it has fields that its command lacks. It suits a producer that sends more than this
+    /// program needs. By default such a message waits, and so do the later messages of its queue, partition or key.
+    pub fn ignore_unknown_fields(self) -> Self {
+        Self { ignores_unknown_fields: true, ..self }
+    }
+
+    /// Reads the messages of `C` that name no version as its `version`, also when their dead letters are retried.
+    ///
+    /// By default such a message becomes a dead letter if `C` has a past schema, since an amount in euros looks like one
+    /// in cents.
+    pub fn assume_version<C: Command>(mut self, version: u32) -> Self {
+        self.assumed_versions.insert(C::NAME, version);
+        self
     }
 
     /// Requires an id in each message of a topic, as an inbox of a queue always does. A message without one becomes a
@@ -325,6 +349,16 @@ impl Inbox {
         }
         if self.mappings.is_empty() {
             reasons.push("it has no commands: add some with `.command::<C>()`".to_owned());
+        }
+        for (command, version) in &self.assumed_versions {
+            let mut by_type = self.mappings.iter().filter(|mapping| !mapping.is_custom());
+            if !by_type.any(|mapping| {
+                mapping.command_name == *command && (1..=mapping.version).contains(version)
+            }) {
+                reasons.push(format!(
+                    "`.assume_version({version})` needs a `.command` for `{command}` with at least that version"
+                ));
+            }
         }
         for command_name in self.command_names() {
             reasons.extend(catalog.check_source_of(command_name).err());

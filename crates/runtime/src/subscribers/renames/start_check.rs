@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::Fault;
+use catga_core::{Fault, linked_events};
 use catga_journal::Journal;
 
 use super::awaited_events::AllEvents;
@@ -18,6 +18,7 @@ use super::event_names::EventNames;
 use super::former_names::interned;
 use super::ownerless::recorded_subscribers;
 use super::releases::{Names, PREFIX, Release, Releases};
+use crate::base::failure_events::is_failure_event;
 use crate::command::Commands;
 use crate::command::balance::Announcement;
 use crate::command::commit::Writes;
@@ -284,7 +285,7 @@ impl Check<'_> {
 /// True if this executable has a type that it records under the name `event`. No word is needed for any other name,
 /// such as that of an event which was renamed before it had data.
 fn is_linked(event: &str) -> bool {
-    !event.is_empty()
+    is_failure_event(event) || linked_events().any(|linked| linked.schema.name == event)
 }
 
 /// True if one of the `gained` events is among those that another subscriber has `taken`, or if those are unknown.

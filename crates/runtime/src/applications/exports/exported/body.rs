@@ -10,15 +10,12 @@ use catga_core::{Decryption, Fault, FaultCode, Format, Request, encoded, read_ba
 use catga_journal::failpoints::Failpoint;
 use serde_json::Value;
 
-use crate::base::context::NodeContext;
 use crate::base::typed_json;
 use crate::calls::request::CallHeaders;
-use crate::command::releases::peer_fields;
 use crate::command::schemas::CommandSchemas;
 
 /// Converts `body` into a payload of the current version of `M`. The `headers` give the body's format and version.
 pub(super) fn to_payload<M: Request>(
-    node: &NodeContext,
     headers: &CallHeaders,
     mut body: Bytes,
 ) -> Result<Bytes, Fault> {
@@ -44,8 +41,13 @@ pub(super) fn to_payload<M: Request>(
             encoded::<M::Format, _>(&value).map_err(|error| malformed::<M>(&error))?
         };
     }
+    let schemas = CommandSchemas::of::<M>();
+    // `from_json` has already rejected unknown fields.
+    if !(is_current && headers.is_json) {
+        schemas.check_whole(if is_current { M::VERSION } else { headers.version }, &body)?;
+    }
     if !is_current {
-        let upcast = CommandSchemas::of::<M>().command.upcast(Some(headers.version), &body);
+        let upcast = schemas.command.upcast(Some(headers.version), &body);
         body = upcast.map_err(|error| malformed::<M>(&error))?;
     }
 
@@ -55,11 +57,6 @@ pub(super) fn to_payload<M: Request>(
     decoded.map_err(|error| malformed::<M>(&error))?;
     if has_personal && !headers.accepts_personal {
         return Err(personal_refused(M::NAME));
-    }
-    // Report any field that this release does not know and therefore ignores. JSON needs no such check, since
-    // `from_json` has already rejected unknown fields.
-    if is_current && !headers.is_json {
-        peer_fields::check_command::<M>(node, &body);
     }
     Ok(body)
 }

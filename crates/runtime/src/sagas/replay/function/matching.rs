@@ -23,6 +23,7 @@ use super::mismatches::check_message;
 use super::{Claim, Function};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
+use crate::sagas::records::upcast::check_call;
 use crate::sagas::replay::stand_ins::{PlanBatch, ReplayProgress};
 use crate::sagas::replay::unclaimed::{Likeness, has_same_kind};
 
@@ -222,6 +223,8 @@ impl Function {
                 "step `{label}` is recorded as `{recorded}`, and the function asks for `{asked}`; give it another name"
             )));
         }
+
+        check_call(history.step(number), &request).map_err(Blocker::by_code)?;
 
         // A named step may change its input. Note such a change, so that `check_shifts` can verify at the end of the
         // replay that no steps have swapped their names.

@@ -7,6 +7,7 @@
 //! | from     | when                                                          | to                        |
 //! |----------|---------------------------------------------------------------|---------------------------|
 //! | received | the inbox ignores such messages                               | done: `Ignored`           |
+//! | received | it has a value that this release would drop                   | received, until a skip    |
 //! | received | the message has a command                                     | running                   |
 //! | received | the message cannot be mapped, or lacks an id that it needs    | failed                    |
 //! | either   | the journal knows the id, with the same content               | done: `Duplicate`         |
@@ -18,9 +19,9 @@
 //! | running  | one of these limits is reached, or the error is permanent     | failed                    |
 //! | running  | an attempt fails after an operator has skipped the message    | failed                    |
 //!
-//! The child module [`retries`] decides what follows a failed attempt. With `Inbox::retry`, that policy replaces both
-//! limits.
+//! [`retries`] decides what follows a failed attempt. With `Inbox::retry`, that policy replaces both limits.
 
+mod other_keys;
 mod retries;
 
 use std::borrow::Cow;
@@ -34,7 +35,7 @@ use self::retries::{AttemptError, MessageRetries, RetryWait};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
 use super::failed_message::FailedMessage;
 use super::intake::{Intake, Interruption};
-use super::mapping::{HAS_PASSWORD, MappedMessage};
+use super::mapping::MappedMessage;
 use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
@@ -161,8 +162,10 @@ impl Intake<'_> {
         let Some(mapped) = self.map(message, &arrival) else {
             return Ok(MessageOutcome::Ignored);
         };
-        if mapped.command.as_ref().is_err_and(|error| error == HAS_PASSWORD) {
-            self.hold_until_skipped(work).await?;
+        if mapped.is_held
+            && let Err(why) = &mapped.command
+        {
+            self.hold_until_skipped(work, why).await?;
         }
 
         let mut pending = self.prepare(message, &arrival, mapped);
@@ -229,23 +232,6 @@ impl Intake<'_> {
         }
     }
 
-    /// True if the journal has recorded `message` in a former form of `key`, or under another name of the inbox.
-    async fn is_known_otherwise(
-        &self,
-        key: &MessageKey,
-        message: &BrokerMessage,
-    ) -> Result<bool, Fault> {
-        let journal = &*self.handlers.commands.node.journal;
-        let other_names = self.target.other_names.lock().clone();
-        for name in &other_names {
-            if key.is_recorded_under(journal, name).await? {
-                return Ok(true);
-            }
-        }
-        let scope = self.target.inbox.key_scope();
-        MessageKey::is_recorded_by_earlier_release(journal, scope, message).await
-    }
-
     /// Waits until the next attempt may begin. An operator's skip ends the second part of `wait`.
     async fn wait_for_retry(
         &self,
@@ -265,16 +251,20 @@ impl Intake<'_> {
         // Tell the supervisor about the attempt first: a mapping is the program's code, and may crash the process.
         match arrival.work.begin(arrival.supervised_item("map", message)) {
             Ok(_attempt) => self.target.inbox.map_message(message, &self.handlers.commands.node),
-            Err(crashed) => Some(MappedMessage { command: Err(crashed.to_string()), tenant: None }),
+            Err(crashed) => Some(MappedMessage {
+                command: Err(crashed.to_string()),
+                is_held: false,
+                tenant: None,
+            }),
         }
     }
 
-    /// Holds a message whose command contains a password, until an operator skips it. Meanwhile the message stays at
-    /// its source. By skipping, the operator accepts that a dead letter stores the password.
-    async fn hold_until_skipped(&self, work: &Work) -> Result<(), Interruption> {
+    /// Leaves a message at its source until an operator skips it, which makes it a dead letter. Its command has a value
+    /// that only another release reads, or a password that the dead letter would store.
+    async fn hold_until_skipped(&self, work: &Work, why: &str) -> Result<(), Interruption> {
         let retried = self.target.monitor.begin_retries();
         while !retried.is_skipped() {
-            self.back_off(work, &HAS_PASSWORD).await?;
+            self.back_off(work, &why).await?;
         }
         Ok(())
     }
@@ -286,7 +276,7 @@ impl Intake<'_> {
         arrival: &Arrival<'_>,
         mapped: MappedMessage,
     ) -> PendingMessage {
-        let MappedMessage { mut command, tenant } = mapped;
+        let MappedMessage { mut command, tenant, .. } = mapped;
         let inbox = &self.target.inbox;
         let catalog = &self.handlers.catalog;
         let key = inbox.message_key(message, command.as_ref().ok(), tenant.as_deref(), catalog);

@@ -9,13 +9,16 @@ use std::sync::Arc;
 use catga_broker::{BrokerMessage, CommandRow};
 use catga_core::secret_fields::with_blank_passwords;
 use catga_core::{
-    Command, Context, Decryption, EncodedCommand, ErrorChain, encoded, next_past, panic_message,
+    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Shape, encoded, next_past,
+    panic_message,
 };
 
 use super::Inbox;
 use super::tenant::check_tenant;
 use crate::base::context::NodeContext;
+use crate::base::failure_events::OwnJson;
 use crate::base::message_type::MessageType;
+use crate::command::schemas::{CommandSchemas, unread_field};
 use crate::subscribers::bridges::MapError;
 use crate::subscribers::bridges::cloud_event::{self, type_of};
 
@@ -25,18 +28,34 @@ const NO_BODY: &str = "it has no type and no body, like a tombstone; take it wit
 
 /// The error of a message whose command has a password. Such a message stays at its source, since a dead letter would
 /// store the password with the body.
-pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
-                                       disk; the producer of the message must send a hash of the password";
+const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
+                            disk; the producer of the message must send a hash of the password";
 
-/// [`HAS_PASSWORD`] as a type, so that it can be distinguished from the program's own errors inside a [`MapError`].
+/// The error of a message that stays at its source, until another release reads it or an operator skips it. It is a
+/// type, so that it can be distinguished from the program's own errors inside a [`MapError`].
 #[derive(Debug, thiserror::Error)]
-#[error("{HAS_PASSWORD}")]
-struct HasPassword;
+#[error("{0}")]
+struct Held(String);
+
+/// Why a message has no command.
+struct Unmapped {
+    /// The text for the dead letter.
+    error: String,
+    is_held: bool,
+}
+
+impl From<String> for Unmapped {
+    fn from(error: String) -> Self {
+        Self { error, is_held: false }
+    }
+}
 
 /// What an inbox has read from a message that it does not ignore.
 pub(super) struct MappedMessage {
     /// The command, or the text for the dead letter.
     pub(super) command: Result<EncodedCommand, String>,
+    /// True if the message has no command, and must wait at its source instead of becoming a dead letter.
+    pub(super) is_held: bool,
     /// Also set if the message has failed, so that it does not pass for a duplicate of another tenant's message.
     pub(super) tenant: Option<Arc<str>>,
 }
@@ -66,22 +85,22 @@ type MapMessage =
 impl CommandMapping {
     /// The mapping that decodes the JSON body of each message whose type is the name of `C`.
     pub(super) fn by_type<C: Command>() -> Self {
-        Self::new::<C>(MappingKind::ByType, |message| decode(message).map(Some))
+        Self::new::<C>(MappingKind::ByType, |inbox, message| decode(inbox, message).map(Some))
     }
 
     /// The mapping that passes every message to the program's function `map`.
     pub(super) fn custom<C: Command>(
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        Self::new(MappingKind::Custom, map)
+        Self::new(MappingKind::Custom, move |_, message| map(message))
     }
 
     fn new<C: Command>(
         kind: MappingKind,
-        map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
+        map: impl Fn(&Inbox, &BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
         let map_and_encode = move |inbox: &Inbox, message: &BrokerMessage| {
-            let command = inbox.guard_personal(|| map(message))?;
+            let command = inbox.guard_personal(|| map(inbox, message))?;
             command.as_ref().map(encode).transpose()
         };
         Self {
@@ -103,15 +122,14 @@ impl CommandMapping {
         &self,
         inbox: &Inbox,
         message: &BrokerMessage,
-    ) -> Result<Option<EncodedCommand>, String> {
+    ) -> Result<Option<EncodedCommand>, Unmapped> {
         catching_panics(|| (self.map)(inbox, message)).map_err(|error| {
-            // `Intake::take` recognizes this error by its exact text, so it gets no prefix.
-            if error.is::<HasPassword>() {
-                return error.to_string();
+            if error.is::<Held>() {
+                return Unmapped { error: error.to_string(), is_held: true };
             }
             let command = self.command_name;
             let causes = ErrorChain::of_error(&*error).text;
-            format!("cannot read it as `{command}`: {causes}")
+            format!("cannot read it as `{command}`: {causes}").into()
         })
     }
 }
@@ -128,20 +146,21 @@ impl Inbox {
             Ok(tenant) => (tenant.clone(), check_tenant(node, tenant.as_deref())),
             Err(error) => (None, Err(error)),
         };
+        let is_held = command.as_ref().is_err_and(|unmapped| unmapped.is_held);
+        let command = command.map_err(|unmapped| unmapped.error);
         let command = command.and_then(|command| checked.map(|()| command));
-        Some(MappedMessage { command, tenant })
+        Some(MappedMessage { command, is_held, tenant })
     }
 
     /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
     /// dead letter of the message.
-    fn command_of(&self, message: &BrokerMessage) -> Result<Option<EncodedCommand>, String> {
+    fn command_of(&self, message: &BrokerMessage) -> Result<Option<EncodedCommand>, Unmapped> {
         // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
         // valid, so this one is invalid. Fail even with `ignore_others`: its type is unknown, so it might be a message
         // that the inbox wants.
         if message.is_structured() {
-            return Err(
-                "it is a structured CloudEvent, but not a single valid one in JSON".to_owned()
-            );
+            let error = "it is a structured CloudEvent, but not a single valid one in JSON";
+            return Err(error.to_owned().into());
         }
 
         // If the message has no type, try to unpack it as a structured CloudEvent that merely lacks its content type.
@@ -168,11 +187,45 @@ impl Inbox {
         if self.ignores_others {
             return Ok(None);
         }
-        Err(match message_type {
+        let error = match message_type {
             Some(name) => format!("the inbox has no command for the type `{name}`"),
             None if message.body.is_empty() => NO_BODY.to_owned(),
             None => "it has no type, and the inbox has no command for such messages".to_owned(),
-        })
+        };
+        Err(error.into())
+    }
+
+    /// The version in which `message` has the `command`, whose version in this release is `current`. `has_past` tells
+    /// whether the command has a past schema.
+    fn version_of(
+        &self,
+        message: &BrokerMessage,
+        command: &str,
+        current: u32,
+        has_past: fn() -> bool,
+    ) -> Result<u32, String> {
+        if let Some(named) = message.attribute(CommandRow::VERSION) {
+            let known = named.parse().ok().filter(|version| *version <= current);
+            return known.ok_or_else(|| {
+                format!("its version is unknown: this release supports versions up to {current}")
+            });
+        }
+        if let Some(assumed) = self.assumed_versions.get(command) {
+            return Ok(*assumed);
+        }
+        if !has_past() {
+            return Ok(current);
+        }
+
+        let source = if self.is_own_database {
+            "pass `version` to `catga.send`".to_owned()
+        } else {
+            format!("let its producer set the attribute `{}`", CommandRow::VERSION)
+        };
+        Err(format!(
+            "it has no version, and the command has past versions; {source}, or add `.assume_version::<C>(VERSION)` to \
+             the inbox and retry this dead letter"
+        ))
     }
 
     /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.
@@ -215,29 +268,49 @@ fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
         // Find out whether a `Password` field has caused the failure: encode again with the passwords blanked, which
         // reports whether there were any.
         let (_, fields) = with_blank_passwords(|| encoded::<C::Format, _>(command));
-        if fields.has_password { HasPassword.into() } else { fault.message().into() }
+        if fields.has_password {
+            Held(HAS_PASSWORD.to_owned()).into()
+        } else {
+            fault.message().into()
+        }
     })
 }
 
-/// Decodes the JSON body of `message`, and upcasts it if the message names a past version of the command.
-fn decode<C: Command>(message: &BrokerMessage) -> Result<C, MapError> {
-    let version = match message.attribute(CommandRow::VERSION).map(str::parse) {
-        None => C::VERSION,
-        Some(Ok(version)) if version <= C::VERSION => version,
-        Some(_) => {
-            let error = format!(
-                "its version is unknown: this release supports versions up to {}",
-                C::VERSION
-            );
-            return Err(error.into());
-        }
-    };
+/// Decodes the JSON body of `message`, and upcasts it if the message has a past version of the command.
+fn decode<C: Command>(inbox: &Inbox, message: &BrokerMessage) -> Result<C, MapError> {
+    let has_past = || (1..C::VERSION).any(|version| C::past_command(version).is_some());
+    let version = inbox.version_of(message, C::NAME, C::VERSION, has_past)?;
+    let checks_fields = !inbox.ignores_unknown_fields;
+
     let Some(upcast) = next_past(version, C::VERSION, C::past_command) else {
-        return Ok(message.json()?);
+        // Decode first: a message that no release can read becomes a dead letter, and does not hold up the others.
+        let command = message.json()?;
+        let body = catga_host::without_mark(&message.body);
+        if checks_fields
+            && let Some(field) = Shape::of::<OwnJson, C>().unread::<OwnJson>(body, C::RETIRED)
+        {
+            return Err(held_for(&unread_field(C::NAME, None, &field)));
+        }
+        return Ok(command);
     };
 
     // Convert the JSON body to the command's own format, which need not be JSON, since the upcaster reads that.
     let body = message.json::<serde_json::Value>()?;
     let payload = encoded::<C::Format, _>(&body)?;
-    Ok(upcast(&payload)?)
+    let command = upcast(&payload)?;
+    if checks_fields {
+        CommandSchemas::of::<C>()
+            .check_whole(version, &payload)
+            .map_err(|fault| held_for(&fault))?;
+    }
+    Ok(command)
+}
+
+/// The error of a message that has a value which this release would drop.
+fn held_for(unread: &Fault) -> MapError {
+    let why = format!(
+        "{}; if the producer sends further fields on purpose, add `.ignore_unknown_fields()` to the inbox",
+        unread.message()
+    );
+    Held(why).into()
 }

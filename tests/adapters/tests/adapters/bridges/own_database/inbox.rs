@@ -194,7 +194,7 @@ async fn a_row_may_have_a_version_a_trace_and_a_principal() {
     db.run(&format!(
         r#"select catga.send('pay', 'k', '{{"amount": 3}}', inbox => '{IN}', version => 1, principal => 'ann',
                              traceparent => '{TRACE}-00f067aa0ba902b7-01');
-           select catga.send('pay', 'k', '{{"amount": 4}}')"#
+           select catga.send('pay', 'k', '{{"amount": 4}}', version => 2)"#
     ))
     .await;
     db.wait_until_taken().await;

@@ -1,0 +1,110 @@
+//! An inbox gets a message that was written for another release of its command.
+
+use std::sync::Arc;
+
+use catga::Builder;
+use catga::bridges::{BrokerMessage, Inbox, MemoryBroker};
+use catga::prelude::*;
+use catga_tests::ledger::*;
+use parking_lot::Mutex;
+use serde_json::json;
+
+use super::renames::run;
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "charge", version = 2, past = ChargeInEuros, retired = ["coupon"])]
+struct Charge {
+    amount: u64,
+}
+
+#[derive(catga::Past, Deserialize)]
+#[past(name = "charge", version = 1)]
+struct ChargeInEuros {
+    amount: u64,
+}
+
+impl From<ChargeInEuros> for Charge {
+    fn from(past: ChargeInEuros) -> Self {
+        Self { amount: past.amount * 100 }
+    }
+}
+
+type Cents = Arc<Mutex<Vec<u64>>>;
+
+struct Payments(Cents);
+
+#[service]
+impl Payments {
+    async fn charge(&self, cmd: Charge, _tx: &mut Tx) -> Answer<()> {
+        self.0.lock().push(cmd.amount);
+        Ok(())
+    }
+}
+
+fn payments(cents: &Cents, inbox: Inbox) -> Builder {
+    let payments = Payments(cents.clone());
+    Catga::builder().service(|_| payments).take(inbox)
+}
+
+fn in_version(version: u32, id: &str, body: &serde_json::Value) -> BrokerMessage {
+    let mut message = message(id, body);
+    message.attributes.insert("catgaversion".to_owned(), version.to_string());
+    message
+}
+
+#[test]
+fn message_without_a_version_is_a_dead_letter_until_the_inbox_assumes_one() {
+    catga_testkit::run(1, async |host| {
+        let cents = Cents::default();
+        let queue = MemoryBroker::new().queue("in");
+        let inbox = || Inbox::new(IN, queue.clone()).command::<Charge>();
+        queue.push(message("1", &json!({ "amount": 5 })));
+        queue.push(in_version(1, "2", &json!({ "amount": 6 })));
+        queue.push(in_version(2, "3", &json!({ "amount": 7, "coupon": 1, "note": null })));
+        let node = run(&host, payments(&cents, inbox())).await;
+        let letter = wait_until_letters(&node, IN, 1).await.remove(0);
+        assert!(letter.error.contains("assume_version"), "{letter:?}");
+        assert_eq!(*cents.lock(), [600, 7]);
+        node.shutdown().await;
+
+        let node = run(&host, payments(&cents, inbox().assume_version::<Charge>(1))).await;
+        retry(&node, IN, &letter).await;
+        wait_until(&node, "it has run", async || cents.lock().len() == 3).await;
+        assert_eq!(*cents.lock(), [600, 7, 500]);
+    });
+}
+
+#[test]
+fn message_with_an_unknown_field_waits_until_the_inbox_ignores_it() {
+    for (version, expected) in [(1, 500), (2, 5)] {
+        catga_testkit::run(2, async move |host| {
+            let cents = Cents::default();
+            let queue = MemoryBroker::new().queue("in");
+            let inbox = || Inbox::new(IN, queue.clone()).command::<Charge>();
+            queue.push(in_version(version, "1", &json!({ "amount": 5, "discount": 2 })));
+            let node = run(&host, payments(&cents, inbox())).await;
+            wait_until(&node, "it names the field", async || is_degraded_by(&node, "`discount`"))
+                .await;
+            assert_eq!(node.dead_letters(IN).await.expect("listed").len(), 0);
+            assert_eq!(*cents.lock(), [0; 0]);
+            node.shutdown().await;
+
+            let _node = run(&host, payments(&cents, inbox().ignore_unknown_fields())).await;
+            assert_eq!(*cents.lock(), [expected]);
+        });
+    }
+}
+
+#[test]
+fn skipped_message_with_an_unknown_field_becomes_a_dead_letter() {
+    catga_testkit::run(3, async |host| {
+        let queue = MemoryBroker::new().queue("in");
+        queue.push(message("1", &json!({ "account": "a", "number": 1, "discount": 2 })));
+        queue.push(message("2", &book("a", 2)));
+        let node = run(&host, ledger().take(Inbox::new(IN, queue).command::<Book>())).await;
+        assert_eq!(numbers(&node).await, [0; 0]);
+        assert!(node.skip_event(IN));
+        assert!(wait_until_letters(&node, IN, 1).await[0].error.contains("`discount`"));
+        assert_eq!(wait_until_counted(&node, 1).await, [2]);
+    });
+}
