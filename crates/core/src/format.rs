@@ -23,7 +23,6 @@ pub use self::encoded::encoded;
 pub use self::loss::Loss;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
 pub use self::reread::Reread;
-pub use self::value_hash::has_unordered_data;
 use crate::{Decryption, payload_hash};
 
 /// Encodes and decodes payloads. Formats contain field names, so that messages can evolve.

@@ -9,4 +9,5 @@ pub(crate) mod message;
 pub(crate) mod params;
 pub(crate) mod preconditions;
 pub(crate) mod query_string;
+pub(crate) mod sent;
 pub(crate) mod spelling;

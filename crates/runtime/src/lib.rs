@@ -101,7 +101,7 @@ pub use node::performance::Performance;
 #[doc(hidden)]
 pub use node::questions::{Question, Questions, Responder};
 #[doc(hidden)]
-pub use node::route_keys::RouteKeys;
+pub use node::route_keys::{RouteKeys, SentRequest};
 pub use node::{Node, NodeHandle};
 pub use outside::{Breaker, Outside, OutsideError, Rate};
 #[doc(hidden)]

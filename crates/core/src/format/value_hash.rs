@@ -27,14 +27,6 @@ pub(crate) fn changed_field<T: Serialize + ?Sized>(value: &T, other: &T) -> Opti
     Inspection::changed_field(&inspect(value), &inspect(other))
 }
 
-/// True if equal values may be encoded differently: `value` contains a sequence or a map of several
-/// elements, which may be a `HashSet` or a `HashMap`. A struct with a flattened field is a map too.
-#[cold]
-pub fn has_unordered_data<T: Serialize + ?Sized>(value: &T) -> bool {
-    let inspection = Inspection::default();
-    hash(value, Some(&inspection)).is_err() || inspection.has_unordered_data.get()
-}
-
 /// The names of the fields that `skip_serializing_if` leaves out of `value`.
 #[cold]
 pub(crate) fn omitted_fields<T: Serialize + ?Sized>(value: &T) -> Option<BTreeSet<&'static str>> {
@@ -59,7 +51,6 @@ fn inspect<T: Serialize + ?Sized>(value: &T) -> impl Fn(&Inspection) -> bool {
 /// The details that the serializer collects besides the hash.
 #[derive(Default)]
 struct Inspection {
-    has_unordered_data: Cell<bool>,
     /// The last string: right after a map key was hashed, the key.
     last_text: RefCell<String>,
     /// The name and hash of each field and map entry, inner ones first. None if they are not needed.
@@ -192,13 +183,6 @@ mod tests {
         assert_eq!(changed(Some(None), 2), None);
         assert_eq!(changed(None, 2).as_deref(), Some("note"));
         assert_eq!(changed(Some(None), 3).as_deref(), Some("height"));
-    }
-
-    #[test]
-    fn sequences_and_maps_of_several_elements_are_unordered_data() {
-        assert!(!has_unordered_data(&(1, vec![Shape::Line(1, 2)], BTreeMap::from([(1, 2)]))));
-        assert!(has_unordered_data(&Some(vec![1, 1])));
-        assert!(has_unordered_data(&(0, BTreeMap::from([(1, 2), (3, 4)]))));
     }
 
     #[test]

@@ -164,7 +164,7 @@ impl Endpoint {
             is_paged: operation.is_paged && !operation.has_body,
             key_retention: operation.key_retention,
             keys: operation.is_command.then(|| {
-                RouteKeys::new(node, &format!("{title}\n{method} {}", without_names(path)), message)
+                RouteKeys::new(node, title, &format!("{method} {}", without_names(path)), message)
             }),
             streams: operation.is_live.then(|| assembly.streams()),
             saga: operation.answer_path.clone().map(|path| AnswerRoute {
@@ -279,19 +279,16 @@ impl Endpoint {
         }
         let invalid = std::mem::take(&mut headers.invalid);
         let mut exchange = self.exchanges.begin();
-        self.read(exchange.draft(), parts, &body, &admitted, invalid).await?;
+        let path = self.path_of(parts).await;
+        self.read(exchange.draft(), parts, path.as_ref(), &body, &admitted, invalid)?;
         headers.set_key_retention(self.key_retention);
         if let Some(keys) = keys {
-            keys.admit(headers.context()).await.map_err(CallError::Fault)?;
+            let sent = self.hash_request(exchange.draft(), parts, path.as_ref(), &body);
+            keys.admit(headers.context_mut(), sent).await.map_err(CallError::Fault)?;
         }
         let replied = exchange.call(node, headers).await;
         *report = replied.report;
         let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
-        if let Some(keys) = keys
-            && replied.report.is_some_and(|it| is_running || it.position.is_some())
-        {
-            keys.note(headers.context()).await;
-        }
         if let (Some(route), Some(report)) = (&self.saga, report)
             && is_running
         {

@@ -16,6 +16,7 @@
 //! - [`lookup`] finds the recorded answer of a retry.
 //! - [`in_flight`] makes a retry wait while an earlier attempt runs.
 //! - [`payload_hashes`] tells a retry from a different command with the same id or key.
+//! - [`stored_shapes`] recognizes a retry that has new fields with their defaults.
 //! - [`saga_keys`] and [`moved_commands`] recognize a retry after a release has changed or moved the handler.
 //! - [`former_keys`] finds a key that an earlier release has recorded under another owner.
 //! - [`job_keys`] defines the keys under which this application records the jobs of other applications.
@@ -40,13 +41,14 @@ mod overload_detector;
 mod payload_hashes;
 mod permits;
 pub(crate) mod saga_keys;
+pub(crate) mod stored_shapes;
 mod throttle;
 mod throughput_meter;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp};
+use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp, payload_hash};
 use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
 use catga_journal::FillLevel;
 use tokio::sync::Semaphore;
@@ -61,7 +63,7 @@ pub(crate) use self::lookup::CommandLookup;
 use self::overload::is_call_rejectable;
 pub(crate) use self::overload::is_overload_rejection;
 pub(crate) use self::payload_hashes::{
-    InspectPayload, PayloadForm, PayloadHashes, PayloadShape, with_order,
+    FormerHashes, PayloadHashes, Rehash, Rehashed, request_digest, without_content,
 };
 use self::saga_keys::SagaKeys;
 pub(crate) use self::throttle::TableGate;
@@ -85,6 +87,8 @@ pub(crate) struct Admission {
     backlog: Backlog,
     pub(crate) throttle: Throttle,
     pub(super) saga_keys: SagaKeys,
+    /// A hash of the id of this executable. A host that knows no such id has only one build.
+    build: u64,
 }
 
 /// Whether an overloaded node may reject a command at once, without letting it wait for a permit.
@@ -98,7 +102,9 @@ impl Admission {
     pub(super) fn new(node: Arc<NodeContext>, ids: Arc<MessageIds>, secrets: Arc<Secrets>) -> Self {
         let permits = Arc::new(Semaphore::new(node.limits.in_flight));
         let backlog = Backlog::new(node.limits.free_backlog);
+        let build = payload_hash(&node.host.build_id().unwrap_or(0).to_le_bytes());
         Self {
+            build,
             node,
             ids,
             secrets,
@@ -119,7 +125,19 @@ impl Admission {
         hashes: PayloadHashes,
         context: &Context,
     ) -> impl Future<Output = Result<AdmittedCommand<'_>, Fault>> {
+        let hashes = self.hashes_of_call(name, hashes, context);
         self.admit_local(Shedding::Allowed, name, payload, hashes, context)
+    }
+
+    /// Completes the `hashes` of a payload that the program has sent on this node.
+    #[inline]
+    fn hashes_of_call(
+        &self,
+        name: &str,
+        hashes: PayloadHashes,
+        context: &Context,
+    ) -> PayloadHashes {
+        hashes.in_build(self.build).for_request(name, &context.request)
     }
 
     /// Admits a command: waits a bounded time for a permit, and sets the command's id, key and deadline.

@@ -26,7 +26,7 @@ pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
 use crate::base::context::NodeContext;
 use crate::base::telemetry::Stage;
 use crate::command::admission::call_context::metadata;
-use crate::command::admission::{AdmittedCommand, key_retention_ms};
+use crate::command::admission::{AdmittedCommand, key_retention_ms, without_content};
 use crate::command::faults::{in_doubt, too_late};
 use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
@@ -113,11 +113,11 @@ impl Committer {
 
         let hashes = command.recorded_hashes();
         effect.payload_hash = hashes.exact;
-        // For the command of a job, record the digest even if the program has personal data. Among jobs, only an inbox
-        // message has a digest. Its idempotency key already keeps a hash of the message, so the digest reveals nothing
-        // more.
-        if self.records_digests() || command.joined.is_some() {
-            effect.digest = hashes.digest;
+        effect.digest = hashes.digest;
+        // The history keeps the exact hash only with a key. Without one, the digest must not be a new way to test
+        // guesses of a name after its person was erased.
+        if self.has_personal_data && command.key.is_none() {
+            effect.digest = without_content(hashes.digest);
         }
 
         effect.at = command.at;
@@ -179,15 +179,6 @@ impl Committer {
         };
         command.session_guard.in_doubt = false;
         Ok(committed)
-    }
-
-    /// True if effects carry the digest of their command, by which a retry is recognized even if its sets and maps are
-    /// in another order.
-    ///
-    /// A program with personal data records none: the history keeps a digest forever, so a name could be found by brute
-    /// force after the person was erased.
-    pub(crate) fn records_digests(&self) -> bool {
-        !self.has_personal_data
     }
 
     /// Makes a new id for an attempt at `message`.

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use catga_core::{
     Condition, Context, Fault, FaultCode, IMPORTED_TAG, IndexCheck, NewEvent, Offset, Outcome,
-    StreamName, StreamPlace, Tag, Timestamp, payload_hash,
+    Shape, StreamName, StreamPlace, Tag, Timestamp, payload_hash,
 };
 
 use super::Commands;
 use super::admission::call_context::{blank_key, has_blank_key};
-use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes, PayloadShape};
+use super::admission::{AdmittedCommand, CommandLookup, PayloadHashes};
 use super::commit::Writes;
 use super::faults::{in_doubt, too_late};
 use super::leases::held_condition;
@@ -94,7 +94,7 @@ impl DirectAppend {
         let node = &commands.node;
         let payload = self.identifying_bytes();
         let exact = payload_hash(&payload);
-        let hashes = PayloadHashes { exact, digest: exact.max(1) };
+        let hashes = PayloadHashes::new(exact, 0, exact);
         let mut call =
             commands.admission.admit_call(COMMAND_NAME, &payload, hashes, context).await?;
         call.at = self.at.unwrap_or(call.at);
@@ -109,8 +109,8 @@ impl DirectAppend {
         // loss of a lease, it has also applied every append under that lease, so the lookup cannot miss the first
         // attempt.
         let lease_conditions = self.lease_conditions(node).await;
-        let inspect = PayloadShape::default;
-        let lookup = commands.admission.look_up(&call, &inspect).await.map_err(reword_mismatch)?;
+        let rehash = |_shapes: &[Shape]| Vec::new();
+        let lookup = commands.admission.look_up(&call, &rehash).await.map_err(reword_mismatch)?;
         let offset = match lookup {
             CommandLookup::Recorded(offset, _) => offset,
             CommandLookup::Run(_in_flight) => {

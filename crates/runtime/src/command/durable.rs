@@ -24,7 +24,6 @@
 //! [`dispatch`], [`typed_call`] and [`encoding`] are generic, so a program compiles them for each of its command types.
 //! The other modules are compiled once.
 
-mod added_fields;
 mod attempt;
 pub(crate) mod command_log;
 mod conflict;
@@ -191,7 +190,7 @@ impl CommandPath {
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
                 run.typed
-                    .decode_answer(&self.versions, run.payload, &answer.outcome, answer.offset)
+                    .decode_answer(&self.versions, &answer.outcome, answer.offset)
                     .map_err(|failure| run.call.mark_if_in_doubt(failure))
             }
         }
@@ -213,7 +212,7 @@ impl CommandPath {
         if self.commands.releases.is_before_start(offset) {
             (self.versions.check_stored_answer)(&self.commands.node, outcome);
         }
-        run.typed.decode_answer(&self.versions, run.payload, outcome, Some(offset))
+        run.typed.decode_answer(&self.versions, outcome, Some(offset))
     }
 
     /// Waits a bounded time until the service's views have folded the effect at `offset`, so that the caller's next

@@ -49,17 +49,24 @@ pub(crate) fn mismatch(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     )
 }
 
-/// The fault for a command that may or may not be a retry. Its bytes differ from the recorded command's, but perhaps
-/// only because a `HashMap` was encoded in another order. A digest (a hash that ignores the order) would tell, but
-/// that command was recorded without one.
+/// The fault for a command that may or may not be a retry. Its hashes differ from the recorded ones, but perhaps only
+/// because another release has computed those.
 #[cold]
 pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> Fault {
     let what = key_or_id(id, key);
     let message = format!(
-        "{what} was used before with another payload, or with the same payload in another order; \
-         check the state before you send a new command"
+        "{what} was used before with another payload, or with this command in the form of another \
+         release or route; check the state before you send a new command"
     );
     Fault::new(FaultCode::PayloadMismatch, message).with_outcome(Outcome::Unknown)
+}
+
+/// The fault for the retry of an HTTP request that another command has served.
+#[cold]
+pub(crate) fn ran_as_other_command() -> Fault {
+    let message = "a request with this key has already run as another command, in another release, and its \
+                   answer is not available here; check the state before you use a new key";
+    Fault::new(FaultCode::WrongState, message).with_outcome(Outcome::Unknown)
 }
 
 /// Names a command in a message: by its idempotency key if it has one, and otherwise by its id.

@@ -8,6 +8,9 @@
 //! The hashes are stored, and must never change. Like the digest, they ignore what a release may change without
 //! changing the payload's meaning: the width of numbers, the order of fields and variants, `Option` and newtypes.
 //!
+//! Sagas compare their inputs and steps by those hashes. A command with a `Tx` has one hash of its whole value instead,
+//! the [`command_hash`].
+//!
 //! [`walk`] has the serializer that computes them. `has_empty_some` uses it too, to find a `Some` that a payload cannot
 //! tell from `None`.
 
@@ -56,6 +59,18 @@ pub(crate) fn list_order<T: Serialize>(value: &T) -> u64 {
     }
 }
 
+/// A hash of the command `name` with this `value`, in which the order within sets and maps does not count. A field that
+/// is `None` counts as absent, so a new optional field changes no hash. `None` if the value cannot be serialized.
+pub(crate) fn command_hash<T: Serialize>(name: &str, value: &T) -> Option<u64> {
+    let hash = value.serialize(Walk::HashCommand).ok()?;
+    Some(Walk::HashCommand.named(name, hash))
+}
+
+/// True if equal values may be encoded differently, since `value` may contain a `HashSet` or a `HashMap`.
+pub(crate) fn has_unordered_data<T: Serialize>(value: &T) -> bool {
+    value.serialize(Walk::FindUnordered).is_err()
+}
+
 /// True if `value` contains a `Some` with nothing in it, such as `Some(None)` or `Some(())`. In a payload, that looks
 /// the same as `None`.
 pub(crate) fn has_empty_some<T: Serialize>(value: &T) -> bool {
@@ -81,6 +96,47 @@ mod tests {
         assert!(tuples_differ(tuple_order(&vec![1_u8, 2]), tuple_order(&vec![2_u8, 1])));
         assert_eq!(tuple_order(&vec![1, 2]), 0);
         assert_eq!(tuple_order(&HashSet::from([1_u8, 2])), 0);
+    }
+
+    fn hash(value: impl Serialize) -> u64 {
+        command_hash("pay", &value).expect("it is serialized")
+    }
+
+    #[derive(Serialize)]
+    struct Noted<T> {
+        note: T,
+    }
+
+    #[derive(Serialize)]
+    struct Empty {}
+
+    #[test]
+    fn only_a_field_that_is_none_counts_as_absent() {
+        #[derive(Serialize)]
+        struct Flattened {
+            #[serde(flatten)]
+            noted: Noted<Option<u8>>,
+        }
+        assert_eq!(hash(Noted { note: None::<u8> }), hash(Empty {}));
+        assert_eq!(hash(Flattened { noted: Noted { note: None } }), hash(Empty {}));
+
+        assert_ne!(hash(Noted { note: Some(None::<u8>) }), hash(Empty {}));
+        assert_ne!(hash(Noted { note: serde_json::Value::Null }), hash(Empty {}));
+        assert_ne!(hash(HashMap::from([("note", None::<u8>)])), hash(Empty {}));
+    }
+
+    #[test]
+    fn values_of_different_kinds_have_different_command_hashes() {
+        let texts = ["null", "true", "1", "1.0", r#""1""#, "[]", "{}", "[1]", "[1,2]", "[2,1]"];
+        let values = texts.map(|text| text.parse::<serde_json::Value>().expect("JSON"));
+        assert_eq!(HashSet::from(values.map(hash)).len(), texts.len());
+    }
+
+    #[test]
+    fn only_sets_and_maps_are_unordered_data() {
+        assert!(!has_unordered_data(&(vec![1, 2], HashSet::from([1]), Noted { note: 1 })));
+        assert!(has_unordered_data(&vec![HashSet::from([1, 2])]));
+        assert!(has_unordered_data(&HashMap::from([(1, 1), (2, 2)])));
     }
 
     #[test]

@@ -22,7 +22,6 @@ use catga_journal::{Committed, RecordedOutcome};
 use self::peer_holds::PeerHolds;
 use self::reservations::Reservations;
 use crate::command::Commands;
-use crate::command::admission::saga_keys;
 use crate::command::forward::{
     EncodedAnswer, ForwardResponse, OnConflict, Order, OrderVerdict, journal_fault_response,
 };
@@ -205,9 +204,6 @@ impl PeerEffects {
             Ok(call) => call,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
         };
-        if let Err(fault) = saga_keys::admit_forwarded(&*commands.node.journal, &effect) {
-            return journal_fault_response(&*commands.node.journal, fault);
-        }
 
         let mut effect = commands.committer.restamped(&effect);
         commands.releases.add_tags(&mut effect.events);

@@ -140,7 +140,7 @@ impl<M: Request, E: Layer> Call for RemoteCall<'_, E, M> {
         let answer = answer.inspect_err(|fault| commands.ids.check_expired(call.id, fault))?;
         commands.forwarder.report_answer(&answer, views, report).await;
         versions
-            .decode::<M>(&payload, &answer.outcome, answer.offset)
+            .decode::<M>(&answer.outcome, answer.offset)
             .map_err(|failure| call.mark_if_in_doubt(failure))
     }
 }

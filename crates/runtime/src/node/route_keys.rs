@@ -1,210 +1,266 @@
-//! Keeps the retry of an HTTP request from running a second time when a new release serves its route with another
-//! command.
+//! Keeps an HTTP request from running twice when a new release serves its route with another command.
 //!
 //! An idempotency key is scoped to the name of a command, but a client knows only the route. Suppose that
-//! `POST /orders` ran `PlaceOrder` in the old release, and runs `SubmitOrder` in the new one. A retry that reaches the
-//! new release would not find its key, and would place the order again.
+//! `POST /orders` ran `PlaceOrder` in the old release, and runs `SubmitOrder` in the new one. The new release then
+//! records the keys of that route in the scope of `PlaceOrder`. So a request has one key in both releases, and the engine
+//! commits only one effect for it.
 //!
-//! So the journal remembers which commands have served each route, in one empty record for each pair:
-//! `catga.agenda/route/HASH/COMMAND`. Before a request with a key runs, the node looks for that key under the other
-//! commands of the route. The record is written before the command runs, and not after it: a client that retries has
-//! often disconnected, or lost its node, before the response.
+//! Before a command serves its first key at a route, it writes the record `catga.agenda/route/HASH/COMMAND`, which
+//! never changes. Its value is the command whose scope it uses there, or is empty for its own. That scope is
+//!
+//! 1. the one of the last command that has served the route; or else
+//! 2. the one that the command has taken over at another route, so that renaming a path changes no key; or else
+//! 3. its own.
 
-use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::collections::HashMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, MessageId, StreamName, payload_hash};
+use catga_core::{Context, Fault, FaultCode, MessageId, Offset, StreamName, payload_hash};
 use catga_host::timeout;
-use catga_journal::{Journal, RecordWatch};
-use tokio::sync::{Mutex, MutexGuard};
+use catga_journal::Journal;
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 
+use super::NodeInner;
+use crate::Node;
 use crate::base::context::last_event;
 use crate::command::admission::call_context::idempotency_key;
+use crate::command::admission::request_digest;
 use crate::command::commit::Writes;
+use crate::command::faults::{ran_as_other_command, too_late};
 use crate::sagas::SagaId;
-use crate::{FindingCode, Node};
 
 const PREFIX: &str = "catga.agenda/route/";
 
 /// How many records one read of the journal returns at most.
 const PAGE_LEN: usize = 256;
 
-/// How long writing the record of a route may delay a request. After that the request runs anyway, and the next request
-/// tries the write again.
-const WRITE_WAIT: Duration = Duration::from_secs(1);
-
-/// What a node knows of the records of all routes.
-#[derive(Default)]
-pub(crate) struct RouteRecords {
-    /// The keys of the records for the routes that this node serves.
-    ///
-    /// Two routers of one node may have the same path with different commands, on two ports or below two prefixes. Such
-    /// a command must not be mistaken for the command of another release.
-    served: parking_lot::Mutex<Vec<StreamName>>,
-    /// Reports each write of a route's record, after which the cache `stored` must be read again.
-    watch: OnceLock<Arc<RecordWatch>>,
-    /// A cache of the keys of all records in the journal, sorted. `None` if the keys must be read first.
-    stored: Mutex<Option<Vec<StreamName>>>,
-}
-
-impl RouteRecords {
-    /// Returns the sorted keys of all records, and reads them again if a record was written since the last call. The
-    /// result holds the lock of the cache.
-    async fn stored(
-        &self,
-        journal: &dyn Journal,
-    ) -> Result<impl Deref<Target = Vec<StreamName>>, Fault> {
-        let mut stored = self.stored.lock().await;
-        // The watch begins before the first read, so that it reports each write that the read may have missed.
-        let watch = self.watch.get_or_init(|| journal.watch_records(PREFIX));
-        let was_written = watch.take_lowest().is_some();
-        if was_written {
-            *stored = None;
-        }
-
-        if stored.is_none() {
-            let mut keys = Vec::new();
-            // Leave the list empty if `time_ms` is `None`, since such a `Journal` cannot read ranges of records either.
-            let mut next = journal.time_ms().is_some().then(|| PREFIX.to_owned());
-            while let Some(from) = next {
-                let page = journal.records(PREFIX, &from, PAGE_LEN).await?;
-                keys.extend(page.records.into_iter().map(|(key, _)| key));
-                next = page.next;
-            }
-            *stored = Some(keys);
-        }
-        Ok(MutexGuard::map(stored, Option::get_or_insert_default))
-    }
-}
-
-/// For `catga-http`: checks the idempotency keys of one route against the commands that other releases serve there.
+/// For `catga-http`: identifies the requests of one route that have an idempotency key.
 #[derive(Debug)]
 pub struct RouteKeys {
     node: Node,
-    /// The command with which this release serves the route.
-    command: &'static str,
-    /// The key prefix of this route's records, `catga.agenda/route/HASH/`. The name of a command follows it.
-    prefix: String,
-    /// The key of the record for `command`.
-    record: StreamName,
-    /// True once that record is known to exist. It is locked while a request writes the record.
-    is_recorded: Mutex<bool>,
+    route: Arc<Route>,
+    /// A hash of the method and the path.
+    path: u64,
+}
+
+/// For `catga-http`: what a client has sent to a route.
+#[derive(Clone, Copy, Debug)]
+pub struct SentRequest {
+    /// A hash of the parameters and the body.
+    pub hash: u64,
+    /// True if the hash leaves out passwords.
+    pub has_password: bool,
 }
 
 impl RouteKeys {
-    /// Notes that `node` serves `route` with `command`. `route` must be the same text in all releases.
-    pub fn new(node: &Node, route: &str, command: &'static str) -> Self {
-        let prefix = format!("{PREFIX}{:016x}/", payload_hash(route.as_bytes()));
-        let record = StreamName::from_stored([&prefix, command].concat());
-
-        let mut served = node.0.serving.routes.served.lock();
-        if !served.contains(&record) {
-            served.push(record.clone());
-        }
-        Self { node: node.clone(), command, prefix, record, is_recorded: Mutex::new(false) }
+    /// Notes that `node` serves `path`, which includes the method, with `command`, in the routes with this `title`.
+    pub fn new(node: &Node, title: &str, path: &str, command: &'static str) -> Self {
+        let hash = payload_hash(format!("{title}\n{path}").as_bytes());
+        let routes = &node.0.serving.routes;
+        routes.served.lock().push((hash, command));
+        let route = routes.get(hash, command);
+        Self { node: node.clone(), route, path: payload_hash(path.as_bytes()) }
     }
 
-    /// Checks the key of a call before the call runs, and writes the record of the route if it is missing.
+    /// Identifies the request in the `context` of its call. Without `sent`, its command identifies it.
     ///
     /// # Errors
-    /// When the key is recorded for another command of this route but not for this command, or when the journal cannot
-    /// be read.
-    pub async fn admit(&self, context: &Context) -> Result<(), Fault> {
-        self.record_once().await;
-        let Some(other) = self.other_command_with_key(context).await? else { return Ok(()) };
-        // If this command has the key too, the call gets the recorded answer and does not run again.
-        if Box::pin(self.has_key(self.command, context)).await? {
-            return Ok(());
+    /// When another command of this route has run with the key, or the journal is not available.
+    pub async fn admit(
+        &self,
+        context: &mut Context,
+        sent: Option<SentRequest>,
+    ) -> Result<(), Fault> {
+        context.request.route = self.route.hash;
+        if let Some(SentRequest { hash, has_password }) = sent {
+            let form = self.path ^ u64::from(has_password);
+            context.request.digest = request_digest(self.route.command, form, hash);
         }
-
-        let message = format!(
-            "a request with this key has already run as `{other}`, in another release, and its answer is \
-             not available here; check the state before you use a new key"
-        );
-        Err(Fault::new(FaultCode::WrongState, message))
+        self.route.admit(&self.node.0, context).await
     }
+}
 
-    /// Checks a call again after it has recorded its key.
-    ///
-    /// A node of another release may have run the same request since [`admit`](Self::admit). That cannot be undone, so
-    /// it becomes a health warning.
-    pub async fn note(&self, context: &Context) {
-        self.record_once().await;
-        if let Ok(Some(other)) = self.other_command_with_key(context).await {
-            let command = self.command;
-            let message = format!(
-                "a request and its retry have run as `{other}` and as `{command}`, which two releases serve at one \
-                 route; check their effects, and keep the `name` of a command"
-            );
-            let finding = FindingCode::RetryRanTwice.finding(message).with("command", command);
-            self.node.0.context.findings.warn(finding.with("other", other));
-        }
+/// As [`RouteKeys::admit`], for a request that another shard has received and identified.
+pub(crate) async fn admit_passed_request(
+    node: &NodeInner,
+    command: &'static str,
+    context: &mut Context,
+) -> Result<(), Fault> {
+    let route = node.serving.routes.get(context.request.route, command);
+    route.admit(node, context).await
+}
+
+/// The routes that a node knows, by their hash and their command.
+#[derive(Default)]
+pub(crate) struct RouteRecords {
+    known: Mutex<HashMap<(u64, &'static str), Arc<Route>>>,
+    /// Two routers of one node may have the same path with different commands, on two ports or below two prefixes. Such
+    /// a command must not be mistaken for the command of another release.
+    served: Mutex<Vec<(u64, &'static str)>>,
+}
+
+impl RouteRecords {
+    fn get(&self, hash: u64, command: &'static str) -> Arc<Route> {
+        let new = || Arc::new(Route { hash, command, history: OnceCell::new() });
+        Arc::clone(self.known.lock().entry((hash, command)).or_insert_with(new))
     }
+}
 
-    /// Writes the record of this route and command, unless the record is known to exist.
-    async fn record_once(&self) {
-        // If another request is writing the record, this request does not wait for it.
-        if let Ok(mut is_recorded) = self.is_recorded.try_lock()
-            && !*is_recorded
-        {
-            *is_recorded = Box::pin(self.write_record()).await;
-        }
-    }
+/// A route with its command in this release.
+#[derive(Debug)]
+struct Route {
+    hash: u64,
+    command: &'static str,
+    history: OnceCell<RouteHistory>,
+}
 
-    /// Writes the record if the journal lacks it. Returns true if the record exists afterwards.
-    async fn write_record(&self) -> bool {
-        let node = &self.node.0.context;
-        let commands = &self.node.0.commands;
-        if matches!(node.journal.record(&self.record).await, Ok(Some(_))) {
-            return true;
-        }
+/// What the records say about a [`Route`].
+#[derive(Debug, Default)]
+struct RouteHistory {
+    /// The command whose scope the keys have, unless that is the route's own.
+    scope: Option<Arc<str>>,
+    /// The commands with which other releases have served the route.
+    others: Vec<Arc<str>>,
+}
 
-        let mut writes = Writes::default();
-        writes.put(self.record.clone(), Bytes::new());
-        let write = commands.request_writes(writes);
-        matches!(timeout(&*node.host, WRITE_WAIT, write).await, Ok(Ok(())))
-    }
+/// The record of one command at one route.
+struct RouteRecord {
+    route: u64,
+    command: Arc<str>,
+    scope: Arc<str>,
+    offset: Offset,
+}
 
-    /// Finds a command with which another release has served this route, and which has recorded the key of the call.
-    async fn other_command_with_key(&self, context: &Context) -> Result<Option<String>, Fault> {
-        let node = &*self.node.0;
-        // The block releases the lock of the cache before the reads below.
-        let others = {
-            let stored = node.serving.routes.stored(&*node.context.journal).await?;
-            self.other_commands(&stored)
+impl Route {
+    /// Sets the scope of the key in `context`.
+    async fn admit(&self, node: &NodeInner, context: &mut Context) -> Result<(), Fault> {
+        let history = match self.history.get() {
+            Some(history) => history,
+            None => Box::pin(self.first_history(node, context)).await?,
         };
-        for other in others {
-            if Box::pin(self.has_key(&other, context)).await? {
-                return Ok(Some(other));
-            }
+        if history.scope.is_some() || !history.others.is_empty() {
+            let journal = &*node.context.journal;
+            context.request.key_scope =
+                Box::pin(self.scope_of_key(journal, history, context)).await?;
         }
-        Ok(None)
+        Ok(())
     }
 
-    /// Returns the commands with which other releases have served this route. `stored` has the sorted keys of the
-    /// records of all routes. Commands that this node itself serves at the route are left out.
-    fn other_commands(&self, stored: &[StreamName]) -> Vec<String> {
-        let served = &self.node.0.serving.routes.served;
-        let first = stored.partition_point(|key| key.as_str() < self.prefix.as_str());
-        let mut others = Vec::new();
-        for key in &stored[first..] {
-            // The keys of a route are adjacent, so the first key without the prefix ends the search.
-            let Some(command) = key.as_str().strip_prefix(&self.prefix) else { break };
-            if command != self.command && !served.lock().contains(key) {
-                others.push(command.to_owned());
+    /// The scope for the key in `context`. It looks for what the engine cannot find in that scope: the sagas of the other
+    /// commands, and the keys that each command has recorded under its own name.
+    async fn scope_of_key(
+        &self,
+        journal: &dyn Journal,
+        history: &RouteHistory,
+        context: &Context,
+    ) -> Result<Option<Arc<str>>, Fault> {
+        if has_key(journal, self.command, context).await?
+            || has_saga(journal, self.command, context).await?
+        {
+            return Ok(None);
+        }
+        for other in &history.others {
+            let has_other_scope = history.scope.as_ref() != Some(other);
+            if has_saga(journal, other, context).await?
+                || (has_other_scope && has_key(journal, other, context).await?)
+            {
+                return Err(ran_as_other_command());
             }
         }
-        others
+        Ok(history.scope.clone())
     }
 
-    /// True if `command` has recorded an answer, or has begun a saga, under the idempotency key of the call.
-    async fn has_key(&self, command: &str, context: &Context) -> Result<bool, Fault> {
-        let journal = &*self.node.0.context.journal;
-        let Some(key) = idempotency_key(command, context) else { return Ok(false) };
-        let saga = SagaId::of_key(journal, command, &key.key, context).await?;
-        Ok(journal.recorded(MessageId::default(), Some(&key)).await?.is_some()
-            || last_event(journal, saga.stream()).await?.is_some())
+    async fn first_history(
+        &self,
+        node: &NodeInner,
+        context: &Context,
+    ) -> Result<&RouteHistory, Fault> {
+        let history = self.history.get_or_try_init(|| self.read_or_record(node));
+        let limit = context.deadline.unwrap_or(node.context.limits.deadline);
+        timeout(&*node.context.host, limit, history).await.map_err(|_| too_late())?
     }
+
+    /// Reads the records, and first writes that of this command if it is missing.
+    async fn read_or_record(&self, node: &NodeInner) -> Result<RouteHistory, Fault> {
+        let journal = &*node.context.journal;
+        // Such a `Journal` cannot read ranges of records.
+        if journal.time_ms().is_none() {
+            return Ok(RouteHistory::default());
+        }
+        // Each new record of the route writes this one too, so that two commands cannot both be the first.
+        let last_change = StreamName::from_stored(format!("{PREFIX}{:016x}", self.hash));
+        loop {
+            let changed_at = journal.record(&last_change).await?.map(|record| record.offset);
+            let records = read_records(journal).await?;
+            let served = node.serving.routes.served.lock().clone();
+            let is_served = |record: &RouteRecord| served.contains(&(self.hash, &*record.command));
+            let (own, others): (Vec<_>, Vec<_>) = records
+                .iter()
+                .filter(|record| record.route == self.hash)
+                .partition(|record| *record.command == *self.command);
+            let others = others.into_iter().filter(|record| !is_served(record));
+            let is_foreign = |scope: &Arc<str>| **scope != *self.command;
+
+            if let Some(own) = own.first() {
+                let scope = Some(Arc::clone(&own.scope)).filter(is_foreign);
+                let others = others.map(|record| Arc::clone(&record.command)).collect();
+                return Ok(RouteHistory { scope, others });
+            }
+
+            let elsewhere = records
+                .iter()
+                .find(|record| *record.command == *self.command && is_foreign(&record.scope));
+            let predecessor = others.max_by_key(|record| record.offset).or(elsewhere);
+            let scope = predecessor.map(|record| Arc::clone(&record.scope)).filter(is_foreign);
+            let mut writes = Writes::default();
+            writes.require(last_change.clone(), changed_at);
+            writes.put(last_change.clone(), Bytes::new());
+            writes.put(
+                StreamName::from_stored(format!("{last_change}/{}", self.command)),
+                Bytes::copy_from_slice(scope.as_deref().unwrap_or_default().as_bytes()),
+            );
+            match node.commands.request_writes(writes).await {
+                Err(fault) if fault.code() == FaultCode::Contention => {
+                    node.context.linearizable_head().await?;
+                }
+                written => written?,
+            }
+        }
+    }
+}
+
+/// The records of the commands at all routes.
+async fn read_records(journal: &dyn Journal) -> Result<Vec<RouteRecord>, Fault> {
+    let mut records = Vec::new();
+    let mut next = Some(PREFIX.to_owned());
+    while let Some(from) = next {
+        let page = journal.records(PREFIX, &from, PAGE_LEN).await?;
+        records.extend(page.records.iter().filter_map(|(key, head)| {
+            let (route, command) = key.as_str().strip_prefix(PREFIX)?.split_once('/')?;
+            let scope = str::from_utf8(&head.value).ok()?;
+            Some(RouteRecord {
+                route: u64::from_str_radix(route, 16).ok()?,
+                command: command.into(),
+                scope: if scope.is_empty() { command } else { scope }.into(),
+                offset: head.offset,
+            })
+        }));
+        next = page.next;
+    }
+    Ok(records)
+}
+
+/// True if the key of the call is recorded in the scope of `command`.
+async fn has_key(journal: &dyn Journal, command: &str, context: &Context) -> Result<bool, Fault> {
+    let key = idempotency_key(command, context);
+    Ok(journal.recorded(MessageId::default(), key.as_ref()).await?.is_some())
+}
+
+/// True if `command` has begun a saga with the key of the call.
+async fn has_saga(journal: &dyn Journal, command: &str, context: &Context) -> Result<bool, Fault> {
+    let Some(key) = &context.key else { return Ok(false) };
+    let saga = SagaId::of_key(journal, command, key, context).await?;
+    Ok(last_event(journal, saga.stream()).await?.is_some())
 }

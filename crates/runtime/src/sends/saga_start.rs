@@ -106,7 +106,7 @@ pub(super) async fn begin_by_send(
     let mut saga = Instance::begin(commands, id, start);
     let mut writes = saga.take_writes();
     if let Some(key) = call.and_then(|call| idempotency_key(name, &call)) {
-        writes.append(admit_saga(journal, &key).await?);
+        writes.append(admit_saga(journal, name, &key).await?);
     }
     LanePlace::occupy(send, saga.id.stream(), &mut writes);
     Ok(Some(writes))

@@ -87,9 +87,6 @@ impl<'a> CompoundHasher<'a> {
     fn add_unordered(&mut self, element: u64) {
         self.hash = self.hash.wrapping_add(mix(element, 0));
         self.count += 1;
-        if let Some(inspection) = self.inspection.filter(|_| self.count > 1) {
-            inspection.has_unordered_data.set(true);
-        }
     }
 
     fn finish_collection(self) -> u64 {

@@ -3,7 +3,9 @@
 //! A `Deserialize` is compiled once for each type of deserializer. So no such type here depends on the message or on a
 //! closure, and all messages share the code for the types of their fields.
 
-use catga_core::secret_fields::with_blank_passwords;
+use std::io::Write;
+
+use catga_core::secret_fields::{SecretFields, with_blank_passwords};
 use catga_core::{FieldFaults, Message};
 use serde_json::Error;
 use serde_json::de::SliceRead;
@@ -19,8 +21,17 @@ pub(crate) trait Draft: Send {
 
     fn check(&self, faults: &mut FieldFaults);
 
-    /// Empty if the message cannot be written as JSON. A password is written as an empty text.
-    fn to_json(&self) -> Vec<u8>;
+    /// Writes the message, with an empty text for a password. None if it cannot be written as JSON.
+    fn write_json(&self, out: &mut dyn Write) -> Option<SecretFields>;
+
+    /// What [`write_json`](Self::write_json) writes; empty if that fails.
+    fn to_json(&self) -> Vec<u8> {
+        let mut json = Vec::with_capacity(128);
+        if self.write_json(&mut json).is_none() {
+            json.clear();
+        }
+        json
+    }
 }
 
 /// Where the fields of a message are.
@@ -70,9 +81,9 @@ impl<M: Message> Draft for DraftOf<M> {
         }
     }
 
-    fn to_json(&self) -> Vec<u8> {
-        let (json, _) = with_blank_passwords(|| serde_json::to_vec(&self.message));
-        json.unwrap_or_default()
+    fn write_json(&self, out: &mut dyn Write) -> Option<SecretFields> {
+        let (written, fields) = with_blank_passwords(|| serde_json::to_writer(out, &self.message));
+        written.is_ok().then_some(fields)
     }
 }
 

@@ -138,7 +138,9 @@ impl LiveQuery {
         let started = node.host().now();
         // A message is not `Clone`, so it is read again.
         let mut exchange = endpoint.exchanges.begin();
-        endpoint.read(exchange.draft(), &mut self.request, &[], &self.admitted, Vec::new()).await?;
+        let path = endpoint.path_of(&mut self.request).await;
+        let draft = exchange.draft();
+        endpoint.read(draft, &self.request, path.as_ref(), &[], &self.admitted, Vec::new())?;
         if let Some(principal) = &endpoint.principal {
             // Its credential may have ended since the stream began.
             self.context.principal = principal.read(&self.request.headers);

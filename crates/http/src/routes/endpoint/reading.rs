@@ -1,7 +1,10 @@
 //! Reads the message of a request from its path, its query string or body, and its credential.
 
 use axum::extract::{FromRequestParts, RawPathParams};
+use axum::http::HeaderValue;
+use axum::http::header::IF_MATCH;
 use axum::http::request::Parts;
+use catga_runtime::SentRequest;
 
 use super::{CallError, Endpoint};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, FilledField};
@@ -11,22 +14,40 @@ use crate::request::message::draft::Draft;
 use crate::request::params::Params;
 use crate::request::params::param_value::Param;
 use crate::request::preconditions::{PreconditionFailed, expected_version};
+use crate::request::sent::Sent;
 
 impl Endpoint {
+    /// The parameters of the path; none if the route has none, or if one is not UTF-8.
+    pub(super) async fn path_of(&self, parts: &mut Parts) -> Option<RawPathParams> {
+        if self.path_params == 0 {
+            return None;
+        }
+        RawPathParams::from_request_parts(parts, &()).await.ok()
+    }
+
+    /// Hashes the request from which `command` was read.
+    pub(super) fn hash_request(
+        &self,
+        command: &dyn Draft,
+        parts: &Parts,
+        path: Option<&RawPathParams>,
+        body: &[u8],
+    ) -> Option<SentRequest> {
+        let query = if self.has_body { None } else { parts.uri.query() };
+        let if_match = parts.headers.get(IF_MATCH).map(HeaderValue::as_bytes).unwrap_or_default();
+        Sent { path, query: query.unwrap_or_default(), if_match, body }.hash(command)
+    }
+
     /// Reads the message. `invalid` holds the header errors, so that all errors are reported together.
-    pub(super) async fn read(
+    pub(super) fn read(
         &self,
         draft: &mut dyn Draft,
-        parts: &mut Parts,
+        parts: &Parts,
+        path: Option<&RawPathParams>,
         body: &[u8],
         admitted: &AdmittedClient,
         mut invalid: Vec<Invalid>,
     ) -> Result<(), CallError> {
-        let path = if self.path_params > 0 {
-            RawPathParams::from_request_parts(parts, &()).await.ok()
-        } else {
-            None
-        };
         let filled = self.caller_fields.values(admitted, &self.guard.access)?;
         let empty = self.caller_fields.empty_for(admitted);
         let token = self.caller_fields.token(admitted, &parts.headers)?;
@@ -40,7 +61,7 @@ impl Endpoint {
         let sets_fields =
             !filled.is_empty() || !empty.is_empty() || token.is_some() || version.is_some();
         let has_only_path = body.is_empty() && invalid.is_empty() && !sets_fields;
-        if let (Some(path), None, true) = (&path, query, has_only_path)
+        if let (Some(path), None, true) = (path, query, has_only_path)
             && message::from_path(draft, &self.fields, path.iter())
         {
             return Ok(());
@@ -48,7 +69,7 @@ impl Endpoint {
         if path.is_none() && self.path_params > 0 {
             invalid.push(Invalid::malformed("the path is not UTF-8"));
         }
-        let in_path = path.iter().flat_map(RawPathParams::iter);
+        let in_path = path.into_iter().flat_map(RawPathParams::iter);
         let given: Vec<Param<'_>> =
             in_path.map(|(name, text)| (name.into(), text.into())).collect();
         let missing = outside_path(&filled, &given)?;

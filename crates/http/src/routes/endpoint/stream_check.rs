@@ -50,7 +50,8 @@ impl<M: Query> StreamCheck for ReplyCheck<M> {
         Box::pin(async move {
             let checked = async {
                 let mut draft = DraftOf::<M>::without_body();
-                endpoint.read(&mut draft, &mut request, &[], admitted, Vec::new()).await?;
+                let path = endpoint.path_of(&mut request).await;
+                endpoint.read(&mut draft, &request, path.as_ref(), &[], admitted, Vec::new())?;
                 let parameters = decoded_parameters(&draft.to_json(), &mut request).await;
                 let answer = endpoint.observer.node.ask(draft.take()).context(context).await;
                 let reply = answer.map_err(|failure| match failure {

@@ -15,6 +15,7 @@ use crate::calls::request::CallHeaders;
 use crate::command::catalog::Handler;
 use crate::command::sends::GotEvents;
 use crate::node::NodeInner;
+use crate::node::route_keys::admit_passed_request;
 
 /// Runs the `message` that is encoded in `body`.
 pub(super) async fn answer(
@@ -39,6 +40,10 @@ pub(super) async fn answer(
     // `after` is the journal position that the caller has last seen. If it dates from before a restore of this journal,
     // ignore it rather than fail the call.
     context.after.take_if(|seen| check_incarnation(journal, *seen).is_err());
+    // Another shard has passed on an HTTP request. The scope of its key is that of this journal.
+    if context.request.route != 0 {
+        Box::pin(admit_passed_request(node, message.message.name, &mut context)).await?;
+    }
     let job = message.job_of(node, headers);
     if let Some(job) = &job {
         context.job = job.handle();

@@ -70,7 +70,7 @@ impl ExportedMessage {
             to_payload: body::to_payload::<M>,
             dispatch: dispatch::<M>,
             recorded: |outcome, offset| {
-                let answer = CommandVersions::of::<M>().decode::<M>(&[], outcome, Some(offset));
+                let answer = CommandVersions::of::<M>().decode::<M>(outcome, Some(offset));
                 encode_answer::<M>(answer)
             },
             rejected: |encoded, is_json| {

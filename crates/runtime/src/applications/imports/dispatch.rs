@@ -15,7 +15,7 @@ use catga_calls::{CallRequest, header};
 use catga_core::saga::StepResult;
 use catga_core::{
     Answer, Call, CallSite, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Kind, Layer,
-    MessageId, NO_CONTEXT, Outcome, ReadLevel, Report, Request, Slot, check, within_layers,
+    MessageId, NO_CONTEXT, Outcome, ReadLevel, Report, Request, Shape, Slot, check, within_layers,
 };
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
@@ -24,9 +24,9 @@ use crate::applications::shards::passed_call;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
-use crate::command::admission::key_retention_ms;
+use crate::command::admission::{Rehashed, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
-use crate::command::durable::encoding::{Payload, payload};
+use crate::command::durable::encoding::{Payload, payload, rehash};
 use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
 
 /// If a subscriber, a send or a saga step makes a direct call and finds the callee down, its next attempt is postponed
@@ -126,7 +126,8 @@ impl<M: Request> Call for ImportedCall<'_, M> {
         let has_peers = true;
         let body = payload(&mut Some(message), has_peers)?;
         let report = is_command::<M>().then_some(report);
-        let result = callee.call(M::NAME, M::VERSION, body, context, level, report).await;
+        let imported = ImportedType { name: M::NAME, version: M::VERSION, rehash: rehash::<M> };
+        let result = callee.call(imported, body, context, level, report).await;
 
         // If the reply to a command cannot be decoded, the command has still run.
         let has_run = is_command::<M>() && matches!(result, StepResult::Reply(_));
@@ -136,12 +137,18 @@ impl<M: Request> Call for ImportedCall<'_, M> {
     }
 }
 
+/// What a call needs of the type of its message.
+struct ImportedType {
+    name: &'static str,
+    version: u32,
+    rehash: fn(&[u8], &[Shape]) -> Vec<Rehashed>,
+}
+
 impl Callee {
-    /// Makes a direct call of the message `name`. `report` is the slot for the report of a command; `None` for a query.
+    /// Makes a direct call of a message. `report` is the slot for the report of a command; `None` for a query.
     fn call<'a>(
         &'a self,
-        name: &'static str,
-        version: u32,
+        ImportedType { name, version, rehash }: ImportedType,
         Payload { bytes: body, hashes, .. }: Payload,
         context: &'a Context,
         level: ReadLevel,
@@ -171,7 +178,8 @@ impl Callee {
                 // This may be the retry of a command that ran in this journal before its module moved to the callee. If
                 // so, return the answer that was recorded here.
                 let admission = &calls.commands.admission;
-                match admission.answer_before_move(name, version, hashes, context).await {
+                let rehash = |shapes: &[Shape]| rehash(&request.body, shapes);
+                match admission.answer_before_move(name, version, hashes, &rehash, context).await {
                     Ok(Some(recorded)) => return recorded,
                     Ok(None) => {}
                     Err(fault) => return StepResult::Fault(fault),

@@ -20,6 +20,11 @@ struct PassedCall {
     key_owner: Option<String>,
     #[prost(string, repeated, tag = "3")]
     grants: Vec<String>,
+    /// The hash of the HTTP route that the client has called, and the digest of its request.
+    #[prost(fixed64, tag = "4")]
+    route: u64,
+    #[prost(fixed64, tag = "5")]
+    digest: u64,
 }
 
 /// Adds the key and the grants in `context` to the `headers` of a request to another shard.
@@ -28,6 +33,8 @@ pub(crate) fn write(context: &Context, headers: &mut Headers) {
         key: context.key.as_deref().map(str::to_owned),
         key_owner: context.key_owner.as_deref().map(str::to_owned),
         grants: context.grants.iter().map(str::to_owned).collect(),
+        route: context.request.route,
+        digest: context.request.digest,
     };
     if call != PassedCall::default() {
         headers.set(header::PASSED, BASE64_STANDARD.encode(call.encode_to_vec()));
@@ -53,6 +60,8 @@ pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault
     if let Some(key) = call.key {
         context.key = Some(key.into());
         context.key_owner = call.key_owner.map(Into::into);
+        context.request.route = call.route;
+        context.request.digest = call.digest;
     }
     context.grants = call.grants.into_iter().collect();
     Ok(())

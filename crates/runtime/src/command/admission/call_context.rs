@@ -18,11 +18,11 @@ pub(crate) fn metadata(context: &Context) -> Metadata {
 }
 
 /// The idempotency key of a call to the command `name`, scoped to its owner and that command, if the call has a key.
+/// At an HTTP route, the scope may be that of a command that has served the route before.
 pub(crate) fn idempotency_key(name: &str, context: &Context) -> Option<IdempotencyKey> {
-    context
-        .key
-        .as_ref()
-        .map(|key| scoped_key(context.owner_of_key().as_deref(), name, key.to_string()))
+    let key = context.key.as_ref()?;
+    let command = context.request.key_scope.as_deref().unwrap_or(name);
+    Some(scoped_key(context.owner_of_key().as_deref(), command, key.to_string()))
 }
 
 /// True if the key of a call is empty or blank, which usually comes from a variable that was not set.

@@ -13,6 +13,8 @@ use catga_engine::IdempotencyKey;
 use catga_journal::Watermark;
 use parking_lot::Mutex;
 
+use super::payload_hashes::{Comparison, PayloadHashes};
+
 /// Identifies a command across its retries.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CommandIdentity {
@@ -44,7 +46,7 @@ pub(crate) struct InFlightCommands {
 #[derive(Debug)]
 struct InFlight {
     /// Tells a retry from a different command with the same id or key.
-    payload_digest: u64,
+    hashes: PayloadHashes,
     /// Reaches [`FINISHED`] when the attempt ends, which wakes the waiting retries in the order of their arrival.
     finished: Arc<Watermark>,
 }
@@ -73,16 +75,17 @@ impl InFlightCommands {
     pub(crate) fn register(
         self: &Arc<Self>,
         identity: &Arc<CommandIdentity>,
-        payload_digest: u64,
+        hashes: PayloadHashes,
     ) -> Registration {
+        let differs = |first: PayloadHashes| {
+            first.exact != hashes.exact && hashes.compare(first.digest) == Comparison::Different
+        };
         match self.by_identity.lock().entry(identity.clone()) {
-            Entry::Occupied(first) if first.get().payload_digest != payload_digest => {
-                Registration::Mismatch
-            }
+            Entry::Occupied(first) if differs(first.get().hashes) => Registration::Mismatch,
             Entry::Occupied(first) => Registration::Wait(first.get().finished.clone()),
             Entry::Vacant(vacant) => {
                 let finished = Arc::<Watermark>::default();
-                vacant.insert(InFlight { payload_digest, finished: finished.clone() });
+                vacant.insert(InFlight { hashes, finished: finished.clone() });
                 Registration::Registered(InFlightGuard {
                     commands: self.clone(),
                     identity: identity.clone(),
@@ -117,17 +120,20 @@ mod tests {
 
     #[tokio::test]
     async fn a_retry_waits_for_the_first_attempt() {
+        let hashes = |payload| PayloadHashes::new(payload, 0, payload);
         let commands = Arc::new(InFlightCommands::default());
         let id = Arc::new(CommandIdentity::Id(MessageId::new(SessionId(1), 1)));
-        let Registration::Registered(first) = commands.register(&id, 7) else {
+        let Registration::Registered(first) = commands.register(&id, hashes(7)) else {
             panic!("in flight")
         };
-        assert!(matches!(commands.register(&id, 8), Registration::Mismatch));
-        let Registration::Wait(finished) = commands.register(&id, 7) else { panic!("no wait") };
+        assert!(matches!(commands.register(&id, hashes(8)), Registration::Mismatch));
+        let Registration::Wait(finished) = commands.register(&id, hashes(7)) else {
+            panic!("no wait")
+        };
         assert!(finished.get() < FINISHED);
         drop(first);
         assert!(finished.reach(FINISHED).await);
-        assert!(matches!(commands.register(&id, 8), Registration::Registered(_)));
+        assert!(matches!(commands.register(&id, hashes(8)), Registration::Registered(_)));
         assert!(commands.by_identity.lock().is_empty());
     }
 }

@@ -2,19 +2,25 @@
 //!
 //! The journal remembers each recorded command by its message id and its idempotency key, together with hashes of its
 //! payload. A call with a known id or key and the same payload gets the recorded answer, and its handler does not run
-//! again. A call with a different payload fails with `payload-mismatch`.
+//! again. A call with a different payload fails with `payload-mismatch`. Its outcome is unknown if the hashes cannot
+//! rule out that it is a retry.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, Outcome};
-use catga_engine::Lookup;
+use catga_core::{Fault, MessageId, Offset, Outcome};
+use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::RecordedOutcome;
 
+use super::call_context::owner_and_command;
 use super::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};
-use super::payload_hashes::with_order;
-use super::{Admission, AdmittedCommand, InspectPayload, PayloadForm};
-use crate::command::faults::{ambiguous_payload, expired, in_doubt, keys_exhausted, mismatch};
+use super::payload_hashes::{Comparison, SAGA_DIGEST};
+use super::saga_keys::used_before;
+use super::stored_shapes::stored_shapes;
+use super::{Admission, AdmittedCommand, PayloadHashes, Rehash, Rehashed};
+use crate::command::faults::{
+    ambiguous_payload, expired, in_doubt, keys_exhausted, mismatch, ran_as_other_command,
+};
 
 /// The result of looking up a command that may be a retry.
 pub(crate) enum CommandLookup {
@@ -33,7 +39,7 @@ impl Admission {
     pub(crate) async fn look_up(
         &self,
         call: &AdmittedCommand<'_>,
-        inspect: InspectPayload<'_>,
+        rehash: Rehash<'_>,
     ) -> Result<CommandLookup, Fault> {
         let identity = Arc::new(match &call.key {
             Some(key) => CommandIdentity::Key(key.clone()),
@@ -41,7 +47,7 @@ impl Admission {
         });
 
         let guard = loop {
-            match self.in_flight.register(&identity, call.hashes.digest) {
+            match self.in_flight.register(&identity, call.hashes) {
                 // No other attempt runs here, and none can begin while the guard lives.
                 Registration::Registered(guard) => break guard,
                 // A different command is using the id or key.
@@ -70,7 +76,7 @@ impl Admission {
             }
             Lookup::Known { offset } => offset,
             // Different bytes may still encode the same command.
-            Lookup::PayloadMismatch => self.same_command(call, inspect).await?,
+            Lookup::PayloadMismatch => Box::pin(self.same_command(call, rehash)).await?,
             Lookup::Expired => return Err(expired(call.id)),
         };
         Ok(CommandLookup::Recorded(offset, self.node.outcome(offset).await?))
@@ -89,49 +95,74 @@ impl Admission {
     /// Checks that `call` is the command that is recorded under its id or key, although the exact hashes differ.
     /// Returns the offset of the recorded effect.
     ///
-    /// The hashes of the same command differ if its sets and maps were encoded in another order, or if another release
-    /// has hashed its secret fields in another way, or has lacked one of its optional fields.
-    ///
     /// # Errors
-    /// When a different command is recorded under the id or key, or the record cannot be read.
+    /// When a different command is or may be recorded under the id or key, or the record cannot be read.
     pub(crate) async fn same_command(
         &self,
         call: &AdmittedCommand<'_>,
-        inspect: InspectPayload<'_>,
+        rehash: Rehash<'_>,
     ) -> Result<Offset, Fault> {
-        let journal = &*self.node.journal;
         let key = call.key.as_ref();
         // If a read fails, this command may be the recorded one, so its outcome is unknown.
         let with_unknown_outcome = |fault: Fault| fault.with_outcome(Outcome::Unknown);
-        let Some((offset, recorded_digest)) =
-            journal.recorded(call.id, key).await.map_err(with_unknown_outcome)?
-        else {
-            return Err(mismatch(call.id, key));
+        let recorded = self.node.journal.recorded(call.id, key).await;
+        let Some((offset, digest)) = recorded.map_err(with_unknown_outcome)? else {
+            return Err(ambiguous_payload(call.id, key));
         };
-        let secret = Box::pin(self.secrets.for_hashes()).await.map_err(with_unknown_outcome)?;
-
-        let is_recorded = |form: &PayloadForm| {
-            form.hashes.plain_and_keyed(secret).any(|hashes| {
-                let has_same_bytes =
-                    matches!(journal.lookup(call.id, key, hashes.exact), Lookup::Known { .. });
-                let ordered_digests = form.orders.map(|order| with_order(hashes.digest, order));
-                has_same_bytes
-                    || ordered_digests.contains(&recorded_digest)
-                    // The oldest effects have the digest alone, without a hash of the element order.
-                    || hashes.digest == recorded_digest
-            })
-        };
-
-        let shape = inspect();
-        let as_sent = PayloadForm { hashes: call.hashes, orders: shape.orders };
-        if is_recorded(&as_sent) || shape.other_forms.iter().any(is_recorded) {
-            Ok(offset)
-        } else if recorded_digest == 0 && shape.has_unordered_data {
-            // The effect was recorded without a digest (a hash that ignores the order of elements). There is no way to
-            // tell a different command from the same one with its sets and maps in another order.
-            Err(ambiguous_payload(call.id, key))
-        } else {
-            Err(mismatch(call.id, key))
+        // Only the message of an inbox has a key among jobs, and its digest is a plain hash of that message.
+        if call.joined.is_some() {
+            let is_same = call.hashes.digest == digest;
+            return if is_same { Ok(offset) } else { Err(mismatch(call.id, key)) };
         }
+        if let Some(key) = key
+            && digest == SAGA_DIGEST
+        {
+            return Err(used_before(key, "Saga"));
+        }
+
+        let compared = self.compare(call.id, key, call.hashes, digest, rehash).await;
+        match compared.map_err(with_unknown_outcome)? {
+            Comparison::Same => Ok(offset),
+            Comparison::Different => Err(mismatch(call.id, key)),
+            Comparison::OtherCommand => Err(ran_as_other_command()),
+            Comparison::Unknown => Err(ambiguous_payload(call.id, key)),
+        }
+    }
+
+    /// Compares a command whose caller has computed the hashes `sent` with the one that is recorded under `id` or `key`.
+    /// `digest` is the recorded one.
+    pub(super) async fn compare(
+        &self,
+        id: MessageId,
+        key: Option<&IdempotencyKey>,
+        sent: PayloadHashes,
+        digest: u64,
+        rehash: Rehash<'_>,
+    ) -> Result<Comparison, Fault> {
+        let secret = self.secrets.for_hashes().await?;
+        let has_exact =
+            |exact| matches!(self.node.journal.lookup(id, key, exact), Lookup::Known { .. });
+        let is_recorded = |hashes: PayloadHashes| {
+            let mut forms = hashes.plain_and_keyed(secret);
+            forms.any(|form| has_exact(form.exact) || form.compare(digest) == Comparison::Same)
+        };
+        let is_recorded_otherwise = |Rehashed { hashes, former }: &Rehashed| {
+            is_recorded(hashes.in_build(self.build))
+                || former.are_recorded(secret, digest, has_exact)
+        };
+        if is_recorded(sent) {
+            return Ok(Comparison::Same);
+        }
+        let shapes = match key {
+            Some(key) => stored_shapes(&*self.node.journal, owner_and_command(key).1).await?,
+            None => Vec::new(),
+        };
+        if rehash(&shapes).iter().any(is_recorded_otherwise) {
+            return Ok(Comparison::Same);
+        }
+
+        let mut comparisons = sent.plain_and_keyed(secret).map(|form| form.compare(digest));
+        let definite = comparisons.find(|comparison| *comparison != Comparison::Unknown);
+        Ok(definite.unwrap_or(Comparison::Unknown))
     }
 }

@@ -5,9 +5,9 @@
 
 use catga_core::saga::StepResult;
 use catga_core::{Context, Fault, FaultCode, Outcome};
-use catga_engine::Lookup;
 
-use super::{Admission, PayloadHashes};
+use super::payload_hashes::Comparison;
+use super::{Admission, PayloadHashes, Rehash};
 
 impl Admission {
     /// The answer that this journal has recorded for the key or the id in `context`. `None` means that the command has
@@ -20,6 +20,7 @@ impl Admission {
         name: &str,
         version: u32,
         hashes: PayloadHashes,
+        rehash: Rehash<'_>,
         context: &Context,
     ) -> Result<Option<StepResult>, Fault> {
         let journal = &*self.node.journal;
@@ -41,15 +42,19 @@ impl Admission {
         }
 
         let id = id.unwrap_or_default();
-        let Some((offset, _)) = journal.recorded(id, key.as_ref()).await? else { return Ok(None) };
+        let Some((offset, digest)) = journal.recorded(id, key.as_ref()).await? else {
+            return Ok(None);
+        };
         let outcome = self.node.outcome(offset).await?;
 
         // The recorded answer fits only the same payload, in the same version of the command.
-        let secret = self.secrets.for_hashes().await?;
-        let is_same_payload = hashes.plain_and_keyed(secret).any(|hashes| {
-            matches!(journal.lookup(id, key.as_ref(), hashes.exact), Lookup::Known { .. })
-        });
-        if !is_same_payload || outcome.version.is_some_and(|recorded| recorded.handler != version) {
+        // In the scope of another command, the hashes of `rehash` might match a payload of that command.
+        let rehash: Rehash<'_> =
+            if context.request.key_scope.is_some() { &|_shapes| Vec::new() } else { rehash };
+        let hashes = self.hashes_of_call(name, hashes, context);
+        let compared = self.compare(id, key.as_ref(), hashes, digest, rehash).await?;
+        let has_other_version = outcome.version.is_some_and(|recorded| recorded.handler != version);
+        if compared != Comparison::Same || has_other_version {
             return Err(answer_unavailable(name));
         }
 

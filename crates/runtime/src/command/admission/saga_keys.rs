@@ -4,7 +4,7 @@
 //! The two kinds of handler store their keys in different places. The engine remembers the key of a transaction, while
 //! the key of a saga is part of the name of the saga's stream. So a new saga asks the engine whether it knows the key,
 //! and a new transaction checks whether the saga's stream exists. If both run at the same moment, each check may miss
-//! the other. The node then warns.
+//! the other. So in a cluster the first effect of a saga has the key too, and the engine commits only one of them.
 //!
 //! Most commands never begin a saga, and should not pay for reading that stream. So the first time that a command
 //! begins a saga with an idempotency key, it writes an empty *marker record*, `catga.agenda/keyed/COMMAND`. A
@@ -15,17 +15,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::{Condition, Fault, FaultCode, StreamName};
-use catga_engine::{Effect, IdempotencyKey, Lookup};
+use catga_core::{Condition, Fault, FaultCode, MessageId, Outcome, StreamName};
+use catga_engine::{Effect, IdempotencyKey};
 use catga_journal::{Journal, RecordWatch};
 use parking_lot::Mutex;
 
-use super::call_context::{owner_and_command, scoped_key};
-use crate::FindingCode;
-use crate::base::context::{NodeContext, last_event};
+use super::call_context::owner_and_command;
+use super::payload_hashes::SAGA_DIGEST;
+use crate::base::context::last_event;
 use crate::command::commit::Writes;
 use crate::command::handled;
-use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
+use crate::command::sends::ids::saga_stream;
 
 /// Remembers the commands that have no marker record, so that their transactions need not read the journal.
 #[derive(Debug, Default)]
@@ -84,17 +84,20 @@ impl SagaKeys {
     }
 }
 
-/// Refuses to begin a saga if a `Tx` handler has already recorded its idempotency key.
+/// Refuses to begin a saga of `command` if a `Tx` handler has already recorded its idempotency key.
 ///
 /// Returns the writes to add to the first effect of the saga. If the command has no marker record yet, they create it,
 /// along with the [`handled`] record, which says that the command has had an effect in this journal.
 pub(crate) async fn admit_saga(
     journal: &dyn Journal,
+    command: &str,
     key: &IdempotencyKey,
 ) -> Result<Writes, Fault> {
-    check_no_tx(journal, key)?;
+    let recorded = journal.recorded(MessageId::default(), Some(key)).await?;
+    if recorded.is_some_and(|(_offset, digest)| digest != SAGA_DIGEST) {
+        return Err(used_before(key, "Tx"));
+    }
 
-    let (_, command) = owner_and_command(key);
     let marker = marker_of(command);
     let mut writes = Writes::default();
     if journal.record(&marker).await?.is_none() {
@@ -102,45 +105,6 @@ pub(crate) async fn admit_saga(
         writes.put(handled::key(command), Bytes::new());
     }
     Ok(writes)
-}
-
-/// Refuses a follower's `effect` if it begins a saga with a key that a `Tx` handler has already recorded. The follower
-/// has checked this in [`admit_saga`], but it may lag, so the leader checks again.
-pub(crate) fn admit_forwarded(journal: &dyn Journal, effect: &Effect) -> Result<(), Fault> {
-    for condition in &effect.conditions {
-        // An effect that begins a saga requires the stream of that saga to be absent.
-        let Condition::StreamAbsent { stream } = condition else { continue };
-        let Some((CATEGORY, saga_name)) = stream.as_str().split_once('/') else { continue };
-
-        let SagaParts { command, key, principal: owner } = saga_parts(saga_name);
-        check_no_tx(journal, &scoped_key(owner.as_deref(), &command, key))?;
-    }
-    Ok(())
-}
-
-/// Warns if `key`, with which a saga has begun, was also recorded by a `Tx` handler. This happens if the transaction
-/// was being committed at the moment when the saga began, so that neither check saw the other.
-pub(crate) fn report_overlap(node: &NodeContext, key: &IdempotencyKey) {
-    let has_tx =
-        check_no_tx(&*node.journal, key).is_err_and(|fault| fault.code() == FaultCode::WrongState);
-    if has_tx {
-        let (_, command) = owner_and_command(key);
-        let message = format!(
-            "`{command}` and its retry have run at the same moment in two releases, with a `Tx` and with a `Saga`; \
-             check their effects"
-        );
-        let finding = FindingCode::RetryRanTwice.finding(message).with("command", command);
-        node.findings.warn(finding.with("other", command));
-    }
-}
-
-/// Fails with `WrongState` if a transaction has recorded `key`.
-fn check_no_tx(journal: &dyn Journal, key: &IdempotencyKey) -> Result<(), Fault> {
-    // The payload hash is arbitrary, since a match and a mismatch both show that the key is recorded.
-    match journal.lookup_key(key, 0)? {
-        Lookup::New | Lookup::Expired => Ok(()),
-        Lookup::Known { .. } | Lookup::PayloadMismatch => Err(used_before(key, "Tx")),
-    }
 }
 
 /// The key of the marker record of `command`.
@@ -161,11 +125,11 @@ fn saga_streams_of(key: &IdempotencyKey) -> impl Iterator<Item = StreamName> {
 }
 
 /// The fault for a key that the other kind of handler has used. `scope` names that kind: `Tx` or `Saga`.
-fn used_before(key: &IdempotencyKey, scope: &str) -> Fault {
+pub(crate) fn used_before(key: &IdempotencyKey, scope: &str) -> Fault {
     let (_, command) = owner_and_command(key);
     let message = format!(
         "`{command}` has already run with this key, in a release whose handler takes a `{scope}`, and its answer is \
          not available here; check the state before you use a new key"
     );
-    Fault::new(FaultCode::WrongState, message)
+    Fault::new(FaultCode::WrongState, message).with_outcome(Outcome::Unknown)
 }

@@ -12,7 +12,6 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::secret_fields::with_blank_passwords;
 use catga_core::{Condition, CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
@@ -39,9 +38,6 @@ const CONFLICTS_BEFORE_TURN: u32 = 3;
 pub(super) struct CommandAttempt<'r, 'a> {
     run: &'r mut Run<'a>,
     reader: Arc<StreamReader>,
-    /// A hash of the element order in the message's lists. A retry is recognized by the effect's *digest*, a hash of
-    /// the payload that ignores all order. That suits sets but not lists, so this hash is mixed into the digest.
-    order: u64,
     /// How often the command has conflicted before this attempt.
     conflicts: u32,
     /// What the handler has read while it ran.
@@ -71,12 +67,8 @@ impl From<Fault> for Unanswered {
 
 impl<'r, 'a> CommandAttempt<'r, 'a> {
     pub(super) fn begin(run: &'r mut Run<'a>, reader: Arc<StreamReader>, conflicts: u32) -> Self {
-        let commands = &*run.path.commands;
         run.call.enter(Stage::Handler);
-        let has_digest = run.call.joined.is_none() && commands.committer.records_digests();
-        let order = if has_digest { with_blank_passwords(|| run.typed.order()).0 } else { 0 };
         Self {
-            order,
             conflicts,
             scope: HandlerScope::default(),
             subjects: SmallVec::new(),
@@ -119,12 +111,11 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
             Verdict::Conflict { at, condition } => {
                 Err(self.failed_condition(condition as usize, at))
             }
-            // A retry may have another hash only because its sets and maps are in another order.
-            Verdict::Invalid(InvalidEffect::PayloadMismatch) => match self.run.same_command().await
-            {
-                Ok(of) => Ok(self.run.recorded(of).await?),
-                Err(fault) => Err(Box::pin(self.run.check_mismatch(fault)).await.into()),
-            },
+            // A retry may have another hash because another release has recorded the command.
+            Verdict::Invalid(InvalidEffect::PayloadMismatch) => {
+                let of = Box::pin(self.run.same_command()).await?;
+                Ok(self.run.recorded(of).await?)
+            }
             Verdict::Invalid(invalid) => {
                 Err(invalid_effect(self.run.call.id, self.run.call.key.as_ref(), invalid).into())
             }

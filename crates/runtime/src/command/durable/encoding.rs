@@ -5,17 +5,19 @@
 //! them. So a command with a `Password` is encoded twice: with blank passwords for the hashes, and in full for the
 //! handler.
 
-use std::any::TypeId;
+use std::any::{TypeId, type_name};
 
 use bytes::Bytes;
 use catga_core::secret_fields::{with_blank_passwords, with_passwords};
-use catga_core::{Fault, Format, Request, encoded, read_back_encoded};
+use catga_core::{
+    EncodeError, Fault, Format, Request, Shape, encoded, payload_hash, read_back_encoded,
+};
 
-use super::added_fields::{Codec, former_payloads};
 use super::typed_call::TypedCall;
-use crate::command::admission::{PayloadForm, PayloadHashes, PayloadShape};
+use crate::command::admission::stored_shapes::in_stored_shape;
+use crate::command::admission::{FormerHashes, PayloadHashes, Rehashed};
 use crate::command::faults::unencodable;
-use crate::command::payload_order::{list_order, tuple_order};
+use crate::command::payload_order::{command_hash, has_unordered_data, list_order, tuple_order};
 
 /// An encoded command on the way to its handler.
 pub(crate) struct Payload {
@@ -39,13 +41,12 @@ pub(crate) fn payload<M: Request>(
     has_peers: bool,
 ) -> Result<Payload, Fault> {
     let command = kept_message(message);
-    let encode = || encoded::<M::Format, _>(command).map_err(|error| unencodable(M::NAME, error));
+    let failed = |error| unencodable(M::NAME, error);
 
-    let (blank, fields) = with_blank_passwords(encode);
-    let mut bytes = blank?;
-    let hashes = PayloadHashes::of::<M::Format>(&bytes);
+    let (blank, fields) = with_blank_passwords(|| encoded_with_hashes(command));
+    let (mut bytes, hashes) = blank.map_err(failed)?;
     if fields.has_password {
-        bytes = with_passwords(encode)?;
+        bytes = with_passwords(|| encoded::<M::Format, _>(command)).map_err(failed)?;
     }
 
     if has_peers {
@@ -58,6 +59,15 @@ pub(crate) fn payload<M: Request>(
         && !M::HAS_PUBLIC_REPLY
         && TypeId::of::<M::Reply>() != TypeId::of::<()>();
     Ok(Payload { bytes, hashes, has_private: fields.has_private, has_secret_reply })
+}
+
+fn encoded_with_hashes<M: Request>(command: &M) -> Result<(Bytes, PayloadHashes), EncodeError> {
+    let bytes = encoded::<M::Format, _>(command)?;
+    let of_bytes = payload_hash(&bytes);
+    let content = command_hash(M::NAME, command).unwrap_or(of_bytes);
+    let exact = if has_unordered_data(command) { content } else { of_bytes };
+    let origin = payload_hash(type_name::<M>().as_bytes());
+    Ok((bytes, PayloadHashes::new(exact, origin, content)))
 }
 
 /// Refuses a command that `payload` does not decode to. Two different commands could otherwise have one payload, as
@@ -73,64 +83,50 @@ pub(super) fn check_read_back(
         .map_err(|error| error.fault(format_args!("command `{name}`")))
 }
 
-/// Decodes `payload`, to compare it with a recorded command whose bytes differ.
+/// Decodes and hashes `payload`, to compare it with a recorded command whose hashes differ. `stored` has the shapes
+/// in which that command may have been sent.
 #[cold]
-pub(super) fn shape_of<M: Request>(payload: &[u8]) -> PayloadShape {
-    let Ok(message) = &M::Format::decode_stored::<M>(payload) else {
-        // Nothing is known about the payload, so assume that equal commands may be encoded differently.
-        return PayloadShape { has_unordered_data: true, ..PayloadShape::default() };
-    };
-
-    let form = || {
-        let bytes = encoded::<M::Format, _>(message).ok()?;
-        let hashes = PayloadHashes::of::<M::Format>(&bytes);
-        Some(PayloadForm { hashes, orders: [list_order(message), tuple_order(message)] })
-    };
-    let mut shape = shape(&form, &|| catga_core::has_unordered_data(message));
-    let encode_again = |bytes: &[u8]| {
-        let message = M::Format::decode_stored::<M>(bytes).ok()?;
-        encoded::<M::Format, _>(&message).ok()
-    };
-    add_former_forms::<M::Format>(&mut shape, payload, &encode_again);
-    shape
+pub(crate) fn rehash<M: Request>(payload: &[u8], stored: &[Shape]) -> Vec<Rehashed> {
+    let Ok(command) = &M::Format::decode_stored::<M>(payload) else { return Vec::new() };
+    without_and_with_passwords(&|| {
+        let (bytes, hashes) = encoded_with_hashes(command).ok()?;
+        let former = FormerHashes {
+            exact: exact_hashes::<M::Format>(
+                &bytes,
+                &Shape::of::<M::Format, M>(),
+                stored,
+                recoded::<M>,
+            ),
+            digest: M::Format::digest(&bytes),
+            orders: [list_order(command), tuple_order(command), 0],
+        };
+        Some(Rehashed { hashes, former })
+    })
 }
 
-/// Adds the forms in which a release with fewer fields would have recorded `payload`. It is compiled once for a format.
-fn add_former_forms<F: Format>(
-    shape: &mut PayloadShape,
-    payload: &[u8],
-    encode_again: &dyn Fn(&[u8]) -> Option<Bytes>,
-) {
-    let blank = |bytes: &[u8]| with_blank_passwords(|| encode_again(bytes)).0;
-    let Some(payload) = blank(payload) else { return };
-    let digest = F::digest(&payload);
-    let codec = Codec {
-        decode: |bytes| F::decode(bytes).ok(),
-        encode: |value| encoded::<F, _>(value).ok(),
-        is_same_command: &|former| blank(former).is_some_and(|again| F::digest(&again) == digest),
-    };
-    for former in former_payloads(&payload, &codec) {
-        let hashes = PayloadHashes::of::<F>(&former);
-        shape.other_forms.push(PayloadForm { hashes, orders: shape.orders });
-    }
+/// The hash of `payload`, and those that it has in the `stored` shapes.
+fn exact_hashes<F: Format>(
+    payload: &Bytes,
+    own: &Shape,
+    stored: &[Shape],
+    recoded: fn(&[u8]) -> Option<Bytes>,
+) -> Vec<u64> {
+    let shorter = stored.iter().filter_map(|shape| in_stored_shape::<F>(payload, own, shape));
+    // A field that was left out must come back as it was. Otherwise it has not had its default.
+    let same = shorter.filter(|shorter| recoded(shorter).as_ref() == Some(payload));
+    same.chain([payload.clone()]).map(|bytes| payload_hash(&bytes)).collect()
 }
 
-/// The part of [`shape_of`] that is compiled once for all commands.
-fn shape(
-    form: &dyn Fn() -> Option<PayloadForm>,
-    has_unordered_data: &dyn Fn() -> bool,
-) -> PayloadShape {
-    let (blank, fields) = with_blank_passwords(form);
-    let orders = blank.as_ref().map(|form| form.orders).unwrap_or_default();
+fn recoded<M: Request>(payload: &[u8]) -> Option<Bytes> {
+    encoded::<M::Format, _>(&M::Format::decode_stored::<M>(payload).ok()?).ok()
+}
 
-    let mut other_forms = Vec::new();
-    if fields.has_password {
-        // A release in which the field was a plain `String` hashed the password too. So offer the hashes both without
-        // and with the password for the comparison.
-        other_forms.extend(blank);
-        other_forms.extend(with_passwords(form));
-    }
-    PayloadShape { has_unordered_data: with_passwords(has_unordered_data), orders, other_forms }
+/// The part of [`rehash`] that is compiled once for all commands.
+fn without_and_with_passwords(hash: &dyn Fn() -> Option<Rehashed>) -> Vec<Rehashed> {
+    let (blank, fields) = with_blank_passwords(hash);
+    // A release in which the field was a plain `String` has hashed the password too.
+    let clear = if fields.has_password { with_passwords(hash) } else { None };
+    blank.into_iter().chain(clear).collect()
 }
 
 /// The message of a call, which the handler must not have taken yet.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::secret_fields::with_passwords;
-use catga_core::{Context, Failure, Fault, FaultCode, Offset};
+use catga_core::{Context, Failure, Fault, FaultCode, Offset, Shape};
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 
@@ -31,7 +31,7 @@ use super::faults::{
 use super::stream_reader::StreamReader;
 use super::typed_call::{TypedCall, UntypedAnswer};
 use crate::base::telemetry::Stage;
-use crate::command::admission::{AdmittedCommand, CommandLookup};
+use crate::command::admission::{AdmittedCommand, CommandLookup, Rehashed};
 
 /// One call of a command, from its admission to its answer.
 pub(super) struct Run<'a> {
@@ -74,9 +74,9 @@ impl Run<'_> {
 
         // While this guard lives, a concurrent retry of the same command waits and does not run the handler.
         let in_flight = if may_be_retry {
-            let inspect = || self.typed.shape_of(self.payload);
-            match commands.admission.look_up(&self.call, &inspect).await {
-                Ok(CommandLookup::Recorded(offset, outcome)) => {
+            let rehash = |shapes: &[Shape]| self.rehash(shapes);
+            match commands.admission.look_up(&self.call, &rehash).await? {
+                CommandLookup::Recorded(offset, outcome) => {
                     if self.call.orderer.is_some() {
                         // Answer only once the leader has applied the effect too; this follower may be ahead of it. The
                         // caller's next command catches up only to what the leader has applied, and must not miss the
@@ -85,8 +85,7 @@ impl Run<'_> {
                     }
                     return Ok(Execution::Recorded(offset, Box::new(outcome)));
                 }
-                Ok(CommandLookup::Run(in_flight)) => Some(in_flight),
-                Err(fault) => return Err(Box::pin(self.check_mismatch(fault)).await),
+                CommandLookup::Run(in_flight) => Some(in_flight),
             }
         } else {
             None
@@ -225,19 +224,25 @@ impl Run<'_> {
         Ok(Execution::Recorded(offset, Box::new(outcome)))
     }
 
-    /// Checks that this command is the one that is recorded under its id or key, although the bytes differ, as when a
-    /// set was encoded in another order. Returns the offset of the recorded effect.
+    /// Checks that this command is the one that is recorded under its id or key, although the exact hashes differ.
+    /// Returns the offset of the recorded effect.
     pub(super) async fn same_command(&self) -> Result<Offset, Fault> {
-        let inspect = || self.typed.shape_of(self.payload);
-        self.path.commands.admission.same_command(&self.call, &inspect).await
+        let rehash = |shapes: &[Shape]| self.rehash(shapes);
+        self.path.commands.admission.same_command(&self.call, &rehash).await
+    }
+
+    fn rehash(&self, shapes: &[Shape]) -> Vec<Rehashed> {
+        // In the scope of another command, these hashes might match a payload of that command.
+        if self.context.request.key_scope.is_some() {
+            return Vec::new();
+        }
+        self.typed.rehash(self.payload, shapes)
     }
 
     /// Compares the command with the recorded one on this node, if a peer has answered `payload-mismatch`. Any other
     /// `fault` is returned as it is.
     ///
-    /// The peer can be wrong. One of the compared hashes, that of the order of lists, is computed from the decoded
-    /// command. If the peer's release has added a field, the peer gets another hash than this release has recorded. It
-    /// then mistakes a retry for a different command.
+    /// The peer can be wrong if it runs another release, since it then reads the command as another type.
     pub(super) async fn recheck_peer_mismatch(&self, fault: Fault) -> Result<Execution, Fault> {
         if fault.code() == FaultCode::PayloadMismatch
             && let Ok(offset) = self.same_command().await
@@ -245,11 +250,5 @@ impl Run<'_> {
             return self.recorded(offset).await;
         }
         Err(fault)
-    }
-
-    /// Turns the fault `payload-mismatch` into `unreadable` if the recorded command may have had another version, since
-    /// the two payloads cannot be compared then.
-    pub(super) async fn check_mismatch(&self, fault: Fault) -> Fault {
-        self.path.versions.check_mismatch(&self.path.commands, &self.call, fault).await
     }
 }

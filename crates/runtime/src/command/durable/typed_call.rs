@@ -11,15 +11,15 @@ use std::task::{self, Poll};
 use bytes::Bytes;
 use catga_core::{
     Answer, Call, Context, DecodeError, DomainError, Durable, Failure, Fault, Format, Handle,
-    Layer, Offset, ReadBackError, RejectionKind, Request, Slot, Tx, check, read_back,
+    Layer, Offset, ReadBackError, RejectionKind, Request, Shape, Slot, Tx, check, read_back,
     read_back_encoded,
 };
 use catga_journal::RecordedOutcome;
 
 use super::CommandVersions;
-use super::encoding::{Payload, kept_message, payload, shape_of};
-use crate::command::admission::PayloadShape;
-use crate::command::payload_order::{has_empty_some, list_order};
+use super::encoding::{Payload, kept_message, payload, rehash};
+use crate::command::admission::Rehashed;
+use crate::command::payload_order::has_empty_some;
 
 /// Says whether a call has a reply, a rejection or a fault. The reply or the rejection itself stays in the
 /// [`TypedCall`].
@@ -51,11 +51,8 @@ pub(super) trait TypedCall: Send + Sync {
     /// command.
     fn is_lossy(&self, payload: &Bytes) -> bool;
 
-    /// A hash of the element order in the message's lists; see [`list_order`].
-    fn order(&self) -> u64;
-
-    /// Decodes `payload`, to compare it with a recorded command whose bytes differ.
-    fn shape_of(&self, payload: &[u8]) -> PayloadShape;
+    /// Decodes and hashes `payload`, to compare it with a recorded command whose hashes differ.
+    fn rehash(&self, payload: &[u8], shapes: &[Shape]) -> Vec<Rehashed>;
 
     /// Starts the handler and its layers in `slot`, and polls them once.
     fn start<'a>(
@@ -73,7 +70,6 @@ pub(super) trait TypedCall: Send + Sync {
     fn decode_answer(
         &mut self,
         versions: &CommandVersions,
-        payload: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> UntypedAnswer;
@@ -165,12 +161,8 @@ where
         self.message.as_ref().is_some_and(has_empty_some) && self.read_back(payload).is_err()
     }
 
-    fn order(&self) -> u64 {
-        list_order(self.message())
-    }
-
-    fn shape_of(&self, payload: &[u8]) -> PayloadShape {
-        shape_of::<M>(payload)
+    fn rehash(&self, payload: &[u8], shapes: &[Shape]) -> Vec<Rehashed> {
+        rehash::<M>(payload, shapes)
     }
 
     fn start<'a>(
@@ -199,11 +191,10 @@ where
     fn decode_answer(
         &mut self,
         versions: &CommandVersions,
-        payload: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> UntypedAnswer {
-        self.keep(versions.decode::<M>(payload, outcome, recorded_at))
+        self.keep(versions.decode::<M>(outcome, recorded_at))
     }
 
     fn rejection_text(&self) -> String {

@@ -4,15 +4,11 @@
 //! payload, by the past schema that the program declares for version 1. The same applies to an answer that a peer has
 //! sent, or that an earlier release has recorded in the journal.
 //!
-//! An answer has no version if its handler had no past schemas, or if it was recorded before answers had versions. Such
-//! a reply is read only if all schemas that decode it agree on its value. There is one shortcut, for a command whose
-//! payload cannot have come from any past schema. Its sender and its handler must have had the current version, so its
-//! answer has that version too. [`added_fields`] helps to rule out past schemas.
+//! An answer has no version if its handler had version 1, or if an earlier release of Catga has recorded it. Such a reply
+//! is read only if all schemas that decode it agree on its value.
 //!
 //! The receiver refuses a caller that could not read the reply. Converting the response would not be enough, since the
 //! caller may read the answer from its own journal.
-
-mod added_fields;
 
 use std::any::TypeId;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -20,20 +16,19 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use catga_core::{
-    Answer, DecodeError, DomainError, Failure, Fault, FaultCode, Format, Offset, Outcome, Request,
+    Answer, DecodeError, DomainError, Failure, Fault, FaultCode, Format, Offset, Request, Schema,
     Wire,
 };
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{AnswerVersion, RecordedOutcome};
 
-use self::added_fields::has_added_field;
 use super::faults::unreadable_outcome;
 use crate::base::context::NodeContext;
-use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
+use crate::command::admission::stored_shapes::ShapeMark;
 use crate::command::forward::SentVersion;
 use crate::command::releases::renamed_fields;
-use crate::command::schemas::{CommandSchemas, PayloadSchemas};
+use crate::command::schemas::CommandSchemas;
 
 /// The schemas of one command type, and the functions that compare its payloads with those of other builds.
 ///
@@ -41,12 +36,12 @@ use crate::command::schemas::{CommandSchemas, PayloadSchemas};
 pub(crate) struct CommandVersions {
     pub(super) name: &'static str,
     pub(super) schemas: CommandSchemas,
+    pub(super) shape: ShapeMark,
     /// Computed lazily, since finding the past schemas means trying every lower version number.
     past: OnceLock<PastVersions>,
     /// Caches the result of `build_of`.
     build: OnceLock<u64>,
     build_of: fn(&NodeContext) -> u64,
-    has_added_field: fn(&PayloadSchemas, u32, &[u8]) -> bool,
     rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
     /// Reports a renamed field in an answer that was recorded before this node started.
     pub(super) check_stored_answer: fn(&NodeContext, &RecordedOutcome),
@@ -63,10 +58,10 @@ impl CommandVersions {
         Self {
             name: M::NAME,
             schemas: CommandSchemas::of::<M>(),
+            shape: ShapeMark::new(Schema::of_command::<M>()),
             past: OnceLock::new(),
             build: OnceLock::new(),
             build_of: build_of::<M>,
-            has_added_field: has_added_field::<M::Format>,
             rejection_without_data: rejection_without_data::<M::Format>,
             check_stored_answer: renamed_fields::check_answer::<M>,
         }
@@ -110,37 +105,33 @@ impl CommandVersions {
         })
     }
 
-    /// The versions that are recorded or sent with this node's answer to `call`; `None` if the command has no past
-    /// schemas.
+    /// The versions that are recorded or sent with this node's answer to `call`; `None` for version 1.
     #[inline]
     pub(super) fn of_answer(&self, call: &AdmittedCommand<'_>) -> Option<AnswerVersion> {
-        self.has_past().then(|| AnswerVersion {
+        (self.schemas.version > 1).then(|| AnswerVersion {
             handler: self.schemas.version,
             reply_since: self.reply_since(),
             caller: self.caller_version(call),
         })
     }
 
-    /// Decodes `outcome`, the answer to the encoded `command`. `recorded_at` is the offset of the answer; `None` if the
-    /// answer is not recorded.
+    /// Decodes the answer `outcome`. `recorded_at` is its offset; `None` if the answer is not recorded.
     pub(crate) fn decode<M: Request>(
         &self,
-        command: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Answer<M::Reply, M::Error> {
-        self.decode_as::<M::Format, _, _>(command, outcome, recorded_at)
+        self.decode_as::<M::Format, _, _>(outcome, recorded_at)
     }
 
     /// Implements [`decode`](Self::decode). It does not depend on the type of the command, so commands with the same
     /// types of reply and rejection share its code.
     fn decode_as<F: Format, R: Wire, E: DomainError>(
         &self,
-        command: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Answer<R, E> {
-        let payload = self.current_answer(command, outcome, recorded_at)?;
+        let payload = self.current_answer(outcome, recorded_at)?;
         let undecodable = |error: DecodeError| {
             unreadable_outcome(self.name, outcome, recorded_at, &error.to_string())
         };
@@ -154,14 +145,12 @@ impl CommandVersions {
     /// Converts the reply or the rejection in `outcome` to the current schema.
     fn current_answer(
         &self,
-        command: &[u8],
         outcome: &RecordedOutcome,
         recorded_at: Option<Offset>,
     ) -> Result<Bytes, Fault> {
         let is_current = match outcome.version {
             Some(version) => version.handler == self.schemas.version,
-            // The answer names no version. If the command can only be of the current version, so is its answer.
-            None => self.is_only_current(command),
+            None => !self.has_past(),
         };
         let payload = if is_current {
             Ok(outcome.payload.clone())
@@ -180,9 +169,8 @@ impl CommandVersions {
         let reply = &outcome.payload;
         let Some(AnswerVersion { handler, reply_since, .. }) = outcome.version else {
             // The version is unknown, so all schemas that can have written the reply must agree on its value.
-            let mut past = self.past().replies.clone();
-            past.retain(|version| !(self.has_added_field)(schemas, *version, reply));
-            return schemas.unversioned(&past, reply).map_err(|why| format!("it {why}"));
+            let agreed = schemas.unversioned(&self.past().replies, reply);
+            return agreed.map_err(|why| format!("it {why}"));
         };
         if (schemas.has_past)(handler) {
             return schemas.upcast(Some(handler), reply);
@@ -197,64 +185,6 @@ impl CommandVersions {
             ));
         }
         Ok(reply.clone())
-    }
-
-    /// Turns the fault `payload-mismatch` into `unreadable` if the recorded command may have had another version.
-    /// Returns any other `fault` as it is.
-    ///
-    /// The payloads of two versions differ even for the same command. `payload-mismatch` advises the caller to use a
-    /// new key, which would execute the command twice if this call is in fact a retry.
-    pub(super) async fn check_mismatch(
-        &self,
-        commands: &Commands,
-        call: &AdmittedCommand<'_>,
-        fault: Fault,
-    ) -> Fault {
-        if fault.code() != FaultCode::PayloadMismatch || call.joined.is_some() {
-            return fault;
-        }
-        let Ok(Some((offset, _))) =
-            commands.node.journal.recorded(call.id, call.key.as_ref()).await
-        else {
-            return fault;
-        };
-
-        let caller = self.caller_version(call);
-        let recorded_version = commands.node.outcome(offset).await.map(|outcome| outcome.version);
-        let is_comparable = match recorded_version {
-            Ok(Some(recorded)) => recorded.caller == caller,
-            // No version is recorded. Without past schemas, versions do not matter. With them, assume that it was 1.
-            Ok(None) => !self.has_past() || caller == 1,
-            Err(read_fault) => return read_fault,
-        };
-        if is_comparable {
-            return fault;
-        }
-
-        let message = format!(
-            "cannot compare this `{}` with the command that is recorded under its key at offset {offset}, \
-             which may have had another version; check the state before you send a new command",
-            self.name
-        );
-        Fault::new(FaultCode::Unreadable, message).with_outcome(Outcome::Unknown)
-    }
-
-    /// True if no past version can have written the payload `command`.
-    fn is_only_current(&self, command: &[u8]) -> bool {
-        if !self.has_past() {
-            return true;
-        }
-
-        let schemas = self.schemas.command;
-        let cannot_have_written = |&version: &u32| {
-            // If only the reply has changed since `version`, that version writes the same command payloads as the
-            // current one, and cannot be ruled out.
-            (schemas.has_past)(version)
-                && (!schemas.decodes(version, command)
-                    || (self.has_added_field)(schemas, version, command))
-        };
-        let past = self.past();
-        past.commands.iter().chain(&past.replies).all(cannot_have_written)
     }
 
     /// True if the command or its reply has a past schema. For a command of version 1, this costs only one comparison.

@@ -49,6 +49,7 @@ fn context(choices: &mut Choices<'_>, id: MessageId, remaining: Duration) -> Con
     context.principal = text(choices);
     context.tenant = text(choices);
     context.key_owner = text(choices);
+    context.request.key_scope = text(choices);
     let grants = [text(choices), text(choices)];
     context.grants = grants.iter().flatten().map(|grant| &**grant).collect();
     context.causation = choices.flip().then(|| self::id(choices));

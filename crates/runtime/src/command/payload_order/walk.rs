@@ -5,11 +5,14 @@
 //!
 //! The hashes are stored in journals, so no seed and no step of the computation may ever change.
 
+mod elements;
+
 use std::any::type_name;
-use std::fmt::Display;
+use std::fmt::{self, Display, Write};
 
 use serde::Serialize;
 use serde::ser::{self, Serializer};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The serializer. Each variant is one kind of walk over a value. The `Find…` walks hash nothing, and end with [`Stop`]
@@ -23,10 +26,15 @@ pub(super) enum Walk {
     /// Stops at the first `Some` that contains `None` or a unit. In this walk, `None` and units yield [`NOTHING`] and
     /// no other value does, which is how `serialize_some` recognizes them.
     FindEmptySome,
+    /// Stops at the first map or set that may have several elements.
+    FindUnordered,
     /// Hashes the value. The order matters within tuples, arrays and lists of bytes.
     HashTuples,
     /// Hashes the value. The order also matters within all other lists.
     HashLists,
+    /// Like `HashLists`, but leaves out the fields that are `None`. No digest accompanies this hash, so it also tells
+    /// `true` from 1, bytes from a text, and a map from a sequence.
+    HashCommand,
 }
 
 /// Ends a walk early: a search has found a match, or the value cannot be serialized.
@@ -49,11 +57,13 @@ const INTEGER: u64 = 2;
 const FLOAT: u64 = 3;
 const TEXT: u64 = 4;
 const COMPOUND: u64 = 5;
+const BOOL: u64 = 6;
+const BYTES: u64 = 7;
 
 impl Walk {
     #[inline]
     const fn is_search(self) -> bool {
-        !matches!(self, Self::HashTuples | Self::HashLists)
+        !matches!(self, Self::HashTuples | Self::HashLists | Self::HashCommand)
     }
 
     /// Hashes `bytes`. A search skips the work, and yields zero.
@@ -70,13 +80,36 @@ impl Walk {
 
     /// Combines the name of a field or a variant with the hash of its value.
     #[inline]
-    fn named(self, name: &str, value: u64) -> u64 {
+    pub(super) fn named(self, name: &str, value: u64) -> u64 {
         self.pair(self.hash(TEXT, name.as_bytes()), value)
     }
 
     /// Begins a compound whose elements have no order. `variant` is empty unless the compound is a variant of an enum.
     const fn unordered(self, variant: &'static str) -> Compound {
         Compound { walk: self, variant, is_ordered: false, hash: 0, key: 0 }
+    }
+
+    /// Begins a struct or a map.
+    fn fields(self) -> Compound {
+        self.unordered(if self == Self::HashCommand { "{}" } else { "" })
+    }
+
+    /// Stops the search for unordered data at a set or a map of `len` elements, unless it has only one order.
+    fn check_unordered(self, len: Option<usize>) -> Result<(), Stop> {
+        if self == Self::FindUnordered && len.is_none_or(|len| len > 1) {
+            return Err(Stop);
+        }
+        Ok(())
+    }
+
+    /// True if a field of the type `T` whose value has this `hash` is left out.
+    ///
+    /// Only an `Option` is. Another type may write null for "remove it", and skip its field for "keep it".
+    #[inline]
+    fn leaves_out<T: ?Sized>(self, hash: u64) -> bool {
+        hash == NOTHING
+            && self == Self::HashCommand
+            && type_name::<T>().trim_start_matches('&').starts_with("core::option::Option<")
     }
 
     /// Begins a compound of `len` ordered elements. With fewer than two there is no order, so no search stops here.
@@ -127,7 +160,18 @@ fn is_list<Collection>() -> bool {
         || name.starts_with("&alloc::collections::vec_deque::VecDeque<")
 }
 
-/// Implements the methods for `bool` and the narrower integers. Each value is widened, so its width does not matter.
+/// A formatted text. One as short as a date or a decimal number needs no allocation.
+#[derive(Default)]
+struct Text(SmallVec<u8, 64>);
+
+impl Write for Text {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0.extend(text.bytes());
+        Ok(())
+    }
+}
+
+/// Implements the methods for the narrower integers. Each value is widened, so its width does not matter.
 macro_rules! integers {
     ($($method:ident($type:ty))*) => {$(
         #[inline]
@@ -149,8 +193,16 @@ impl Serializer for Walk {
     type SerializeStructVariant = Compound;
 
     integers! {
-        serialize_bool(bool) serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
+        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
         serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64)
+    }
+
+    #[inline]
+    fn serialize_bool(self, value: bool) -> Result<u64, Stop> {
+        if self == Self::HashCommand {
+            return Ok(self.hash(BOOL, &[value.into()]));
+        }
+        self.serialize_i128(value.into())
     }
 
     #[inline]
@@ -176,17 +228,21 @@ impl Serializer for Walk {
 
     #[inline]
     fn serialize_str(self, value: &str) -> Result<u64, Stop> {
-        self.serialize_bytes(value.as_bytes())
+        Ok(self.hash(TEXT, value.as_bytes()))
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result<u64, Stop> {
-        // A search ignores the text, so skip formatting it, which would allocate.
-        if self.is_search() { Ok(0) } else { self.serialize_str(&value.to_string()) }
+        if self.is_search() {
+            return Ok(0);
+        }
+        let mut text = Text::default();
+        write!(text, "{value}").map_err(|_| Stop)?;
+        Ok(self.hash(TEXT, &text.0))
     }
 
     #[inline]
     fn serialize_bytes(self, value: &[u8]) -> Result<u64, Stop> {
-        Ok(self.hash(TEXT, value))
+        Ok(self.hash(if self == Self::HashCommand { BYTES } else { TEXT }, value))
     }
 
     fn serialize_none(self) -> Result<u64, Stop> {
@@ -196,12 +252,14 @@ impl Serializer for Walk {
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64, Stop> {
         match value.serialize(self)? {
             NOTHING if self == Self::FindEmptySome => Err(Stop),
+            NOTHING if self == Self::HashCommand => Ok(self.pair(NOTHING, NOTHING)),
             hash => Ok(hash),
         }
     }
 
     fn serialize_unit(self) -> Result<u64, Stop> {
-        Ok(if self == Self::FindEmptySome { NOTHING } else { self.hash(NOTHING, &[]) })
+        let is_told_apart = matches!(self, Self::FindEmptySome | Self::HashCommand);
+        Ok(if is_told_apart { NOTHING } else { self.hash(NOTHING, &[]) })
     }
 
     fn serialize_unit_struct(self, _: &'static str) -> Result<u64, Stop> {
@@ -235,14 +293,19 @@ impl Serializer for Walk {
         Ok(self.named(variant, value.serialize(self)?))
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Compound, Stop> {
+    fn serialize_seq(self, len: Option<usize>) -> Result<Compound, Stop> {
+        self.check_unordered(len)?;
         Ok(self.unordered(""))
     }
 
     /// The standard collections call this method. Unlike `serialize_seq`, it sees the type of the collection.
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<u64, Stop> {
         let items = items.into_iter();
-        let orders_lists = matches!(self, Self::HashLists | Self::FindTupleOrList);
+        if !is_list::<I>() {
+            self.check_unordered(items.size_hint().1)?;
+        }
+        let orders_lists =
+            matches!(self, Self::HashLists | Self::HashCommand | Self::FindTupleOrList);
         // A list of bytes is ordered in every walk.
         let is_ordered = (orders_lists || type_name::<I::Item>() == "&u8") && is_list::<I>();
         let ordered_len = if is_ordered { items.size_hint().0 } else { 0 };
@@ -271,12 +334,13 @@ impl Serializer for Walk {
         self.tuple(variant, len)
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<Compound, Stop> {
-        Ok(self.unordered(""))
+    fn serialize_map(self, len: Option<usize>) -> Result<Compound, Stop> {
+        self.check_unordered(len)?;
+        Ok(self.fields())
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Compound, Stop> {
-        Ok(self.unordered(""))
+        Ok(self.fields())
     }
 
     fn serialize_struct_variant(
@@ -292,60 +356,5 @@ impl Serializer for Walk {
     /// False, as for `MessagePack`. Ids and addresses then serialize as bytes, which needs no allocation.
     fn is_human_readable(&self) -> bool {
         false
-    }
-}
-
-/// Implements serde's traits for sequences, tuples and structs. For a struct, the hash of each field includes its name.
-macro_rules! compounds {
-    ($($trait:ident::$method:ident($($name:ident)?);)*) => {$(
-        impl ser::$trait for Compound {
-            type Ok = u64;
-            type Error = Stop;
-
-            #[inline]
-            fn $method<T: Serialize + ?Sized>(
-                &mut self,
-                $($name: &'static str,)?
-                element: &T,
-            ) -> Result<(), Stop> {
-                let element = element.serialize(self.walk)?;
-                $(let element = self.walk.named($name, element);)?
-                self.add(element);
-                Ok(())
-            }
-
-            #[inline]
-            fn end(self) -> Result<u64, Stop> {
-                self.finish()
-            }
-        }
-    )*};
-}
-
-compounds! {
-    SerializeSeq::serialize_element();
-    SerializeTuple::serialize_element();
-    SerializeTupleStruct::serialize_field();
-    SerializeTupleVariant::serialize_field();
-    SerializeStruct::serialize_field(name);
-    SerializeStructVariant::serialize_field(name);
-}
-
-impl ser::SerializeMap for Compound {
-    type Ok = u64;
-    type Error = Stop;
-
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Stop> {
-        self.key = key.serialize(self.walk)?;
-        Ok(())
-    }
-
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Stop> {
-        self.add(self.walk.pair(self.key, value.serialize(self.walk)?));
-        Ok(())
-    }
-
-    fn end(self) -> Result<u64, Stop> {
-        self.finish()
     }
 }

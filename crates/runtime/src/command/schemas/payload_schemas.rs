@@ -64,11 +64,6 @@ impl PayloadSchemas {
         (1..self.version).filter(|version| (self.has_past)(*version)).collect()
     }
 
-    /// True if the past schema of `version` decodes `payload`. That version must have a past schema.
-    pub(crate) fn decodes(&self, version: u32, payload: &[u8]) -> bool {
-        self.read(Some(version), payload).is_ok()
-    }
-
     /// Decodes `payload` with `schema`, and encodes it in the current schema. Missing fields get their defaults.
     pub(crate) fn upcast(&self, schema: Option<u32>, payload: &[u8]) -> Result<Bytes, String> {
         self.read(schema, payload).map_err(|error| error.to_string())?

@@ -215,6 +215,9 @@ pub(crate) struct RunStart {
     /// gone on without them, and does not pause for them now.
     #[prost(bool, tag = "15")]
     pub(crate) is_strict: bool,
+    /// The digest of the HTTP request that began the first run; zero if there was none.
+    #[prost(fixed64, tag = "20")]
+    pub(crate) request: u64,
 }
 
 /// A few facts from the last run's `Began` event. The `Ended` event repeats them, since retention forgets `Began`.
@@ -232,6 +235,9 @@ pub(crate) struct RunSummary {
     /// See [`RunStart::tuple_order`].
     #[prost(fixed64, tag = "4")]
     pub(crate) tuple_order: u64,
+    /// See [`RunStart::request`].
+    #[prost(fixed64, tag = "5")]
+    pub(crate) request: u64,
 }
 
 /// Locates an event that a saga has received. The saga's next wait for such an event begins after it.

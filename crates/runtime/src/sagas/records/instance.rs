@@ -163,6 +163,7 @@ impl Instance {
             began_ms: began_at.as_millis(),
             run: began.run,
             tuple_order: began.tuple_order,
+            request: began.request,
         })
     }
 

@@ -194,7 +194,10 @@ fn answer_under_a_key_is_upcast_or_refused_by_another_release() {
         assert_eq!(node.send(third::Empty).key("second").await, Ok(third::Amount(7000)));
         // A new key would pay twice.
         let unsure = fault(node.send(third::Pay(5000)).key("pay").await);
-        assert_eq!((unsure.code(), unsure.outcome()), (FaultCode::Unreadable, Outcome::Unknown));
+        assert_eq!(
+            (unsure.code(), unsure.outcome()),
+            (FaultCode::PayloadMismatch, Outcome::Unknown)
+        );
         node.shutdown().await;
         cluster.power_cycle(0).await;
 
@@ -204,7 +207,7 @@ fn answer_under_a_key_is_upcast_or_refused_by_another_release() {
     });
 }
 
-/// Defines a release with version 2 of a command. Without past schemas it records no versions.
+/// Defines a release with version 2 of a command.
 macro_rules! invoices {
     ($name:ident $($past:tt)*) => {
         mod $name {
@@ -272,7 +275,7 @@ impl From<PaidEuros> for u64 {
 }
 
 #[test]
-fn answer_without_a_version_is_read_if_no_past_schema_decodes_its_command() {
+fn answer_of_a_release_without_past_schemas_is_read_by_one_that_has_them() {
     catga_testkit::run(5, async |host| {
         let cluster = TestCluster::in_memory(&host);
         let leader = cluster.start(0, Catga::builder().service(|_| unversioned::Invoices)).await;
@@ -286,7 +289,7 @@ fn answer_without_a_version_is_read_if_no_past_schema_decodes_its_command() {
 }
 
 #[test]
-fn answer_without_a_version_is_read_if_its_command_has_a_field_that_was_added() {
+fn answer_of_the_same_version_is_read_although_a_past_schema_decodes_its_command() {
     catga_testkit::run(5, async |host| {
         let cluster = TestCluster::in_memory(&host);
         let leader = cluster.start(0, Catga::builder().service(|_| unversioned::Invoices)).await;

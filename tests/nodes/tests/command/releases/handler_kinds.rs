@@ -111,10 +111,31 @@ fn a_key_runs_once_in_a_rolling_release() {
 
         // The saga begins while the handler of the transaction runs.
         let (slow, _) = tokio::join!(pay(&leader, "slow", 1000), pay(&new, "slow", 1000));
-        assert_eq!(slow, Err(FaultCode::Contention));
+        assert_eq!(slow, Err(FaultCode::WrongState));
         assert_eq!(pay(&old, "slow", 1000).await, Err(FaultCode::WrongState));
         assert_eq!(leader.events().of::<Paid>().page(9).await.unwrap().events.len(), 1);
     });
+}
+
+#[test]
+fn calls_at_one_moment_run_as_a_transaction_or_as_a_saga_and_never_as_both() {
+    for seed in 1..=4 {
+        run(seed, async move |handle| {
+            let cluster = TestCluster::on_raft(&handle, seed, 3);
+            let [old, new, newer] = cluster.start_all_with(|it| release(it > 0), |it| it).await;
+            old.cluster().lead("node1").await.unwrap();
+            for (delay, key) in (0..).zip(["a", "b", "c", "d", "e", "f"]) {
+                let (tx, saga, same_saga) = tokio::join!(
+                    pay(&old, key, delay),
+                    pay(&new, key, delay),
+                    pay(&newer, key, delay)
+                );
+                assert_eq!(saga, same_saga);
+                assert_eq!(tx.and(saga), Err(FaultCode::WrongState));
+                assert_eq!(tx.or(saga), Ok(()));
+            }
+        });
+    }
 }
 
 async fn start(dir: &Path, builder: Builder) -> Node {

@@ -6,14 +6,11 @@ use std::time::Duration;
 
 use catga::axum::body::Body;
 use catga::axum::http::Request;
-use catga::axum::serve;
 use catga::http::{Route, Routes, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
 use catga::{Builder, DataDir};
-use catga_tests::copy_dir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use catga_tests::{TestCluster, copy_dir};
 use tokio::sync::Notify;
 use tower::ServiceExt;
 
@@ -43,25 +40,33 @@ impl Newer {
     }
 }
 
+/// As `Newer`, with a `Tx`.
+struct Newest;
+
+#[service]
+impl Newest {
+    async fn settle(&self, _cmd: Settle, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+}
+
 async fn start(dir: &Path, builder: Builder) -> Node {
     let data = DataDir::new(dir).segment_bytes(4096);
     builder.name("bank").data_dir(data).start().await.expect("it starts")
 }
 
 async fn status<M: Command<Reply = ()> + ToSchema>(node: &Node, route: Route<M>, key: &str) -> u16 {
-    let router = Routes::new("Bank").route("/pay", route).into_router(node.clone());
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = listener.local_addr().expect("it is bound");
-    let server = tokio::spawn(serve(listener, router.expect("it is valid")).into_future());
-    let mut stream = TcpStream::connect(address).await.expect("it listens");
-    let request = format!(
-        "POST /pay HTTP/1.1\r\nHost: a\r\nConnection: close\r\nIdempotency-Key: {key}\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes()).await.expect("it is sent");
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await.expect("a text");
-    server.abort();
-    response[9..12].parse().expect("a status")
+    status_at(node, "/pay", route, key).await
+}
+
+async fn status_at<M>(node: &Node, path: &'static str, route: Route<M>, key: &str) -> u16
+where
+    M: Command<Reply = ()> + ToSchema,
+{
+    let router = Routes::new("Bank").route(path, route).into_router(node.clone());
+    let request = Request::post(path).header("Idempotency-Key", key).body(Body::empty());
+    let response = router.expect("it is valid").oneshot(request.expect("a request")).await;
+    response.expect("a response").status().as_u16()
 }
 
 /// Runs the newer release on the data of the older one, and rolls it back.
@@ -77,12 +82,6 @@ async fn check(written: &Path) {
     for (key, expected) in [("old", 204), ("new", 409)] {
         assert_eq!(status(&node, post::<Pay>(), key).await, expected, "{key}");
     }
-    let is_reported = || node.health().findings.iter().any(|it| it.code == "retry-ran-twice");
-    assert!(!is_reported());
-    // As if the retry had been admitted before this node knew of the first request.
-    node.send(Pay {}).key("new").await.expect("paid");
-    assert_eq!(status(&node, post::<Pay>(), "new").await, 204);
-    assert!(is_reported());
     node.shutdown().await;
 }
 
@@ -96,6 +95,55 @@ async fn a_retry_does_not_run_again_as_another_command() {
     node.shutdown().await;
     check(&path).await;
     check(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/routes")).await;
+}
+
+/// `GOLDEN_ROUTE_SCOPES=DIR` writes the directory.
+#[tokio::test]
+async fn a_retry_does_not_run_again_when_the_path_is_renamed_after_its_command() {
+    let written = tempfile::tempdir().expect("a directory");
+    let path =
+        std::env::var_os("GOLDEN_ROUTE_SCOPES").map_or(written.path().to_owned(), Into::into);
+    let node = start(&path, Catga::builder().service(|_| Older)).await;
+    assert_eq!(status(&node, post::<Pay>(), "old").await, 204);
+    node.shutdown().await;
+    let node = start(&path, Catga::builder().service(|_| Newest)).await;
+    assert_eq!(status(&node, post::<Settle>(), "old").await, 409);
+    assert_eq!(status(&node, post::<Settle>(), "new").await, 204);
+    node.shutdown().await;
+
+    for written in [path, Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/route-scopes")] {
+        let dir = tempfile::tempdir().expect("a directory");
+        copy_dir(&written, dir.path());
+        let node = start(dir.path(), Catga::builder().service(|_| Newest)).await;
+        // The first key at a route records that route.
+        assert_eq!(status_at(&node, "/settle", post::<Settle>(), "other").await, 204);
+        let before = node.position();
+        assert_eq!(status_at(&node, "/settle", post::<Settle>(), "new").await, 204);
+        assert_eq!(node.position(), before);
+        node.shutdown().await;
+    }
+}
+
+#[test]
+fn two_releases_that_get_one_request_at_one_moment_run_it_once() {
+    for (seed, is_saga) in [(1, false), (2, true), (3, false), (4, true)] {
+        catga_testkit::run(seed, async move |host| {
+            let cluster = TestCluster::on_server(&host, seed, 3);
+            let older = cluster.start(0, Catga::builder().service(|_| Older)).await;
+            let builder = Catga::builder();
+            let builder =
+                if is_saga { builder.service(|_| Newer) } else { builder.service(|_| Newest) };
+            let newer = cluster.start(1, builder).await;
+            // The first two requests also race to record the route.
+            for key in ["a", "b", "c"] {
+                let (paid, settled) = tokio::join!(
+                    status(&older, post::<Pay>(), key),
+                    status(&newer, post::<Settle>(), key)
+                );
+                assert_eq!([paid.min(settled), paid.max(settled)], [204, 409], "{key}");
+            }
+        });
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Completes the effect of a command, and proposes it. This adds the answer, the digest (a payload hash for recognizing
-//! retries), and the cause (the event or command that has led to this command).
+//! Completes the effect of a command, and proposes it. This adds the answer, and the cause (the event or command that
+//! has led to this command).
 
 use std::mem::take;
 use std::sync::Arc;
@@ -11,7 +11,6 @@ use catga_journal::RecordedOutcome;
 
 use super::author::{CommandAuthor, Unproposed};
 use crate::command::admission::job_keys::is_job;
-use crate::command::admission::with_order;
 use crate::command::commit::{JoinedJob, Proposal, Writes, add_receipt};
 use crate::command::durable::run::Run;
 use crate::command::effect::Draft;
@@ -48,7 +47,6 @@ impl CommandAuthor<'_, '_, '_> {
         effect.records = records;
         add_receipt(run.context, &mut effect);
         path.handled.add_to(&commands.node, path.name, &mut effect);
-        effect.digest = with_order(effect.digest, self.attempt.order);
 
         // If the command is a send or a saga step of another application, record its cause for the subscribers of the
         // events.
@@ -78,6 +76,10 @@ impl CommandAuthor<'_, '_, '_> {
 fn answer_caller(run: &Run<'_>, code: Option<&'static str>, effect: &mut Effect) {
     if let Some(code) = code {
         effect.records.push(RecordedOutcome::code_write(code));
+    }
+    // The digest of an HTTP request is the same in each shape.
+    if run.call.key.is_some() && !run.call.hashes.is_of_request() {
+        run.path.versions.shape.add_to(&*run.path.commands.node.journal, effect);
     }
     if let Some(version) = run.path.versions.of_answer(&run.call) {
         effect.records.push(version.to_write());

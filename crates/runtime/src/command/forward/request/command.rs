@@ -93,6 +93,7 @@ impl OutgoingCommand<'_> {
             principal: text(&context.principal),
             grants: context.grants.iter().map(str::to_owned).collect(),
             key_owner: text(&context.key_owner),
+            key_scope: text(&context.request.key_scope),
             tenant: text(&context.tenant),
             trace: context.trace.map(Into::into),
             trace_state: text(&context.trace_state),
@@ -136,6 +137,7 @@ impl ForwardedCommand {
         context.causation = command.causation.map(Into::into);
         context.principal = text(command.principal);
         context.key_owner = text(command.key_owner);
+        context.request.key_scope = text(command.key_scope);
         context.grants = command.grants.into_iter().collect();
         context.tenant = text(command.tenant);
         context.trace = command.trace.map(Into::into);

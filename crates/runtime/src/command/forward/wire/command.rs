@@ -81,6 +81,9 @@ pub(crate) struct Command {
     /// Set if the command is a send or a step of another application.
     #[prost(message, optional, boxed, tag = "30")]
     pub(crate) receipt: Option<Box<ReceiptRecord>>,
+    /// The command in whose scope the idempotency key is recorded, if that is another one.
+    #[prost(string, optional, tag = "40")]
+    pub(crate) key_scope: Option<String>,
 }
 
 /// A [`ReceiptRecord`](catga_core::ReceiptRecord).

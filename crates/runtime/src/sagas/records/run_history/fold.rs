@@ -105,6 +105,7 @@ impl RunHistory {
             self.began.digest = summary.digest;
             self.began.run = summary.run;
             self.began.tuple_order = summary.tuple_order;
+            self.began.request = summary.request;
             self.began_at = Timestamp::from_millis(summary.began_ms);
         }
 

@@ -12,14 +12,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{CallSite, Context, EncodedCommand, Fault, FaultCode, MessageId, Report, Request};
+use catga_core::{
+    CallSite, Context, EncodedCommand, Fault, FaultCode, MessageId, Outcome, Report, Request,
+};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
 use super::progress::{Input, Progress};
 use super::{KEY_BYTES_MAX, called_by_job};
-use crate::base::context::check_incarnation;
+use crate::base::context::{check_incarnation, last_event};
 use crate::base::race::unless;
 use crate::base::reads::Reads;
 use crate::command::admission::call_context::idempotency_key;
@@ -77,8 +79,7 @@ impl<'a> Caller<'a> {
             // If a delivery, a send or a step makes this call, the guard keeps sagas running while the node drains.
             let _awaited = self.sagas.scheduler.admit_caller()?;
 
-            // The effect needs no idempotency key and no payload hash, since the saga's own stream reveals a repeated
-            // call.
+            // The effect needs no hash of the payload, since the saga's own stream reveals a repeated call.
             let hashes = PayloadHashes::default();
             // Under overload, reject only a call that would begin a saga. If the call joins a saga, that saga may have
             // run already.
@@ -92,13 +93,7 @@ impl<'a> Caller<'a> {
             let mut call =
                 commands.admission.admit(&command.name, &command.payload, hashes, context).await?;
             let key = call.key.take();
-            if is_job(context) && !Failpoint::SagaWithoutJobKey.is_active() {
-                // Put the key back into the effect if the caller is a job (a send or a step) of another application. If
-                // that application withdraws the job, the withdrawal has the same key, so the engine commits either the
-                // saga's start or the withdrawal, but never both.
-                call.key = key.clone();
-                call.hashes = JobMark::SagaBegun.hashes();
-            }
+            self.claim_key(key.as_ref(), &mut call);
             let mut report = Report::new(call.id);
             let until = call.until;
             *self.report = Some(report);
@@ -119,16 +114,8 @@ impl<'a> Caller<'a> {
             // Free the admission slot before waiting. The saga's steps need those slots of `limits.in_flight`
             // themselves.
             drop(call);
-            let answered = self.wait_for_answer(&id, input, until, offer).await;
-            // In another release, this command's handler may take a `Tx` instead of being a saga. Warn if a node of
-            // that release has committed the same key just as the saga began: the command has then run twice.
-            if let Some(key) = &key
-                && commands.node.peers.is_some()
-                && !is_job(context)
-            {
-                saga_keys::report_overlap(&commands.node, key);
-            }
-            let AnswerWithOffset { answer, offset } = answered?;
+            let AnswerWithOffset { answer, offset } =
+                self.wait_for_answer(&id, input, until, offer).await?;
             if let Some(job) = &job {
                 Box::pin(called_by_job::note_answer(job, journal, &id)).await?;
             }
@@ -142,6 +129,23 @@ impl<'a> Caller<'a> {
             *self.report = Some(report);
             Ok(answer)
         })
+    }
+
+    /// Gives the first effect of the saga the idempotency `key` if another effect may compete for it. The engine then
+    /// commits only one of the two.
+    fn claim_key(&self, key: Option<&IdempotencyKey>, call: &mut AdmittedCommand<'_>) {
+        let has_peers = self.sagas.scheduler.node.peers.is_some();
+        if is_job(self.context) {
+            // The other application may withdraw its job (a send or a step) under the same key.
+            if !Failpoint::SagaWithoutJobKey.is_active() {
+                call.key = key.cloned();
+                call.hashes = JobMark::SagaBegun.hashes();
+            }
+        } else if key.is_some() && (has_peers || self.context.request.key_scope.is_some()) {
+            // Another release may run the call with a `Tx`, or as another command of its route.
+            call.key = key.cloned();
+            call.hashes = PayloadHashes::of_saga(call.id);
+        }
     }
 
     /// Rejects a key that is too long, and a session token of another incarnation of the journal.
@@ -196,7 +200,9 @@ impl<'a> Caller<'a> {
         commands.node.check_jobs()?;
         // Check that the key was not already used under a release in which this command's handler took a `Tx`.
         let writes_for_key = match key {
-            Some(key) => Some(saga_keys::admit_saga(&*commands.node.journal, key).await?),
+            Some(key) => {
+                Some(saga_keys::admit_saga(&*commands.node.journal, &command.name, key).await?)
+            }
             None => None,
         };
 
@@ -208,6 +214,7 @@ impl<'a> Caller<'a> {
             context: StoredContext::new(self.context, call.id),
             digest: input.digest,
             tuple_order: input.order,
+            request: self.context.request.digest,
             cause: Some(cause.unwrap_or_default()),
             ..RunStart::default()
         };
@@ -219,7 +226,26 @@ impl<'a> Caller<'a> {
         match commands.committer.append_writes(call, writes, self.context).await {
             // Another call with the same key has begun the saga.
             Err(fault) if fault.code() == FaultCode::Contention => Ok(None),
+            Err(fault)
+                if fault.code() == FaultCode::PayloadMismatch
+                    && !is_job(self.context)
+                    && let Some(key) = key =>
+            {
+                Box::pin(self.check_begun(id, key)).await.map(|()| None)
+            }
             appended => appended.map(|_| offer),
+        }
+    }
+
+    /// Fails unless the effect that has taken `key` first has begun the saga `id`.
+    async fn check_begun(&self, id: &SagaId, key: &IdempotencyKey) -> Result<(), Fault> {
+        let node = &*self.sagas.scheduler.node;
+        let unknown = |fault: Fault| fault.with_outcome(Outcome::Unknown);
+        // The leader has decided, and this node may not have applied that effect yet.
+        node.confirmed_head(node.limits.deadline).await.map_err(unknown)?;
+        match last_event(&*node.journal, id.stream()).await.map_err(unknown)? {
+            Some(_) => Ok(()),
+            None => Err(saga_keys::used_before(key, "Tx")),
         }
     }
 

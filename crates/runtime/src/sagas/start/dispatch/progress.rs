@@ -57,7 +57,9 @@ impl Caller<'_> {
 
         // Different hashes do not prove different inputs, since a release may have changed the shape of the command.
         // So the recorded input is upcast, and then compared.
-        if !self.has_hashes(input, saga.history.began.digest, saga.history.began.tuple_order) {
+        let began = &saga.history.began;
+        let is_same_request = began.request != 0 && began.request == self.context.request.digest;
+        if !is_same_request && !self.has_hashes(input, began.digest, began.tuple_order) {
             if saga.history.is_forgotten {
                 // Not `payload-mismatch`: that advises a new key, which would begin the saga twice if this is a retry.
                 let message = format!(
@@ -77,7 +79,12 @@ impl Caller<'_> {
                 let message = format!(
                     "saga {id} has begun with another payload; use a new key for a new saga"
                 );
-                return Err(Fault::new(FaultCode::PayloadMismatch, message));
+                let fault = Fault::new(FaultCode::PayloadMismatch, message);
+                // If this release cannot read the stored input as its own command, the call may be a retry.
+                let stored = self.schemas.payload_of(&first_input);
+                let is_readable =
+                    stored.is_ok_and(|stored| (self.schemas.order)(&stored).is_some());
+                return Err(if is_readable { fault } else { unknown(fault) });
             }
         }
 
