@@ -139,12 +139,8 @@ pub struct RecordedEvent {
 impl RecordedEvent {
     /// True if this is an `E`: it has its name or a past schema, and its stream has one of its
     /// [categories](Event::CATEGORIES).
-    ///
-    /// A former name or version counts in any stream, unless the event lists past categories.
     pub fn is<E: Event>(&self) -> bool {
-        let is_former = || self.schema < E::VERSION || *self.name != *E::NAME;
-        self.has_name_of::<E>()
-            && (self.is_in(E::CATEGORIES) || (E::CATEGORIES.len() == 1 && is_former()))
+        self.has_name_of::<E>() && self.is_in(E::CATEGORIES)
     }
 
     /// True if the event was imported with its original time. Subscribers, outboxes and sagas skip it by default.

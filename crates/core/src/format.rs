@@ -7,7 +7,6 @@ mod digest;
 pub(crate) mod encoded;
 mod loss;
 pub(crate) mod read_back;
-mod reread;
 pub(crate) mod skipped_fields;
 pub(crate) mod value_hash;
 
@@ -22,7 +21,6 @@ use self::digest::Digest;
 pub use self::encoded::encoded;
 pub use self::loss::Loss;
 pub use self::read_back::{ReadBack, ReadBackError, read_back, read_back_encoded};
-pub use self::reread::Reread;
 use crate::{Decryption, payload_hash};
 
 /// Encodes and decodes payloads. Formats contain field names, so that messages can evolve.

@@ -68,7 +68,7 @@ pub use fault::ErrorChain;
 pub use fault::{Fault, FaultCode, FaultKind, FaultReason, FieldFault, Outcome};
 pub use format::{
     AlikeVariants, DebugDigest, DebugOf, DecodeError, EncodeError, Format, Loss, NotDebug,
-    ReadBack, ReadBackError, Reread, Wire, debug_redacted, encoded, read_back, read_back_encoded,
+    ReadBack, ReadBackError, Wire, debug_redacted, encoded, read_back, read_back_encoded,
 };
 pub use handle::{Durable, Handle, Journalled, Plain, Scope, ScopeFor};
 #[doc(hidden)]

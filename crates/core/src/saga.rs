@@ -30,8 +30,8 @@ pub use self::step::{NextAll, Step, Waits};
 #[doc(hidden)]
 pub use crate::fault::quote::QUOTE;
 use crate::{
-    Answer, Command, Context, DomainError, Due, Fault, Format, Reread, Shape, StreamEvent,
-    StreamKey, StreamName, Timestamp, Wire,
+    Answer, Command, Context, DomainError, Due, Fault, Format, Shape, StreamEvent, StreamKey,
+    StreamName, Timestamp, Wire,
 };
 
 /// The category of the streams of sagas.
@@ -84,7 +84,6 @@ impl<F: Format> Saga<F> {
         let call =
             ExternalCall::new(move || Box::pin(StepResult::attempt_with_fault::<F, T, E>(call())));
         let mut request = StepRequest::new(Action::Call, "run", 0);
-        request.reread = Some(Reread::of::<F, T>);
         request.unread = Some(|reply| Shape::of::<F, T>().unread::<F>(reply, &[]));
         Step::new(&self.link, Ok(request), StepResult::answer::<F, T, E>).calling(call).named(name)
     }

@@ -14,7 +14,7 @@
 //! | how recent a read is | [`reads`] |
 //! | the keys that other systems get | [`key_stamps`] |
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
-//! | checks of names, tags and stored data | [`message_type`], [`guarded_tags`], [`stamp`] |
+//! | checks of names and stored data | [`message_type`], [`stamp`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
 //! | encodings and files | [`payload_json`], [`typed_json`], [`named_files`] |
 
@@ -26,7 +26,6 @@ pub(crate) mod error_texts;
 pub(crate) mod failure_events;
 pub(crate) mod findings;
 pub(crate) mod followers;
-pub(crate) mod guarded_tags;
 pub(crate) mod history_cursor;
 pub(crate) mod job_error;
 pub(crate) mod key_stamps;

@@ -83,8 +83,7 @@ pub(crate) struct Links(pub(crate) Vec<Arc<Link>>);
 impl Links {
     /// The names of the events that the program reads but that no import copies from another application.
     pub(crate) fn uncopied_events(&self, commands: &Commands) -> Vec<&'static str> {
-        let declared = commands.releases.name_collisions.get();
-        let mut names = declared.map(|declared| declared.names()).unwrap_or_default();
+        let mut names = commands.releases.catalog.used_names();
         let copied_types = || self.0.iter().flat_map(|link| &link.copied);
         names.retain(|name| !copied_types().any(|names_of_type| names_of_type.contains(name)));
         names

@@ -75,8 +75,8 @@ use self::forward::Forwarder;
 use self::ids::MessageIds;
 use self::indexes::Indexes;
 use self::pause_gate::PauseGate;
-use self::people::comparing_cipher::ComparingCipher;
 use self::people::keys::PersonKeys;
+use self::releases::catalog::JournalCatalog;
 use self::releases::{Release, ReleaseGate, Releases};
 use self::secrets::Secrets;
 use self::sends::{SendCount, SendOrigin, StageSends};
@@ -130,7 +130,7 @@ impl Commands {
     pub(crate) async fn open(
         node: Arc<NodeContext>,
         announcement: Option<Announcement>,
-        release: Release,
+        (release, catalog): (Release, JournalCatalog),
         cipher: Option<Arc<dyn PersonCipher>>,
         person_ids_are_global: bool,
         indexes: &[IndexName],
@@ -143,7 +143,7 @@ impl Commands {
         let ids =
             Arc::new(MessageIds::open(node.clone(), forwarder.clone(), secrets.clone()).await?);
         let admission = Arc::new(Admission::new(node.clone(), ids.clone(), secrets.clone()));
-        let releases = Arc::new(Releases::open(node.clone(), release).await?);
+        let releases = Arc::new(Releases::open(node.clone(), release, catalog).await?);
         let committer = Arc::new(Committer::new(
             node.clone(),
             ids.clone(),
@@ -152,7 +152,6 @@ impl Commands {
             cipher.is_some(),
         ));
 
-        let cipher = cipher.map(|cipher| ComparingCipher::around(cipher, &node));
         let people = Arc::new(PersonKeys {
             node: node.clone(),
             cipher,

@@ -65,6 +65,10 @@ pub use command::forward::question::Unanswered;
 pub use command::hold::server_check::JournalServer;
 pub use command::pause_gate::Pausable;
 pub use command::people::{BlindIndex, People};
+#[doc(hidden)]
+pub use command::releases::catalog::{
+    EntryKind, Refusal, StoredCatalog, StoredEntry, StoredRelease,
+};
 pub use history::event_lines::left_behind::LeftBehind;
 pub use history::event_lines::{EventExport, EventImport, ImportProgress};
 #[doc(hidden)]

@@ -19,7 +19,6 @@
 //! Running a new release:
 //! - [`upgrades`]: activates newer engine versions.
 //! - [`rehearsal`]: finds the open sagas and sends that this build cannot run.
-//! - [`unknown_events`]: finds the recorded events that this build does not know.
 //!
 //! Two small modules serve the others:
 //! - [`own_effect`]: commits the effects of maintenance tasks.
@@ -34,5 +33,4 @@ pub(crate) mod people;
 pub(crate) mod rehearsal;
 pub(crate) mod retention;
 pub(crate) mod tenants;
-pub(crate) mod unknown_events;
 pub(crate) mod upgrades;

@@ -1,7 +1,7 @@
 use std::any::{TypeId, type_name};
 
 use crate::{
-    Aggregate, AlikeVariants, Event, EventVisitor, KeyKind, RecordedEvent, Reread, Schema, Stream,
+    Aggregate, AlikeVariants, Event, EventVisitor, KeyKind, RecordedEvent, Schema, Stream,
     StreamEvent, StreamName, StreamPlace, Tag, next_past,
 };
 
@@ -46,9 +46,6 @@ pub struct EventShape {
     pub place_of: fn(&RecordedEvent) -> Option<Place>,
     /// The category and the Rust type of its stream, if an aggregate folds it.
     pub stream: Option<(&'static str, &'static str)>,
-    /// True if it decodes an event without a past schema.
-    pub reads_directly: fn(&RecordedEvent) -> bool,
-    pub reread: fn(&[u8]) -> Result<Reread, String>,
     pub alike_variants: fn() -> Option<AlikeVariants>,
 }
 
@@ -76,11 +73,6 @@ impl EventShape {
                 Some((event.stream()?, tags))
             },
             stream: None,
-            reads_directly: |event| {
-                let past = next_past(event.schema, E::VERSION, |it| E::past(&event.name, it));
-                event.is::<E>() && past.is_none_or(|read| read(&event.payload).is_err())
-            },
-            reread: Reread::of::<E::Format, E>,
             alike_variants: AlikeVariants::known_of::<E>,
         }
     }

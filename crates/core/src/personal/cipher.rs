@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{PersonId, Personal, add_shard_mark, decryption, split_shard_mark};
+use super::{PersonId, Personal, add_shard_mark, split_shard_mark};
 use crate::format::encoded::Buffer;
-use crate::{Fault, FaultCode, Format, Reread, Wire};
+use crate::{Fault, FaultCode, Format, Wire};
 
 /// Encrypts personal data. Each person has a key, which is stored encrypted with a root key.
 ///
@@ -40,16 +40,6 @@ pub trait PersonCipher: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// When the root key of `key` is missing, or `key` or `encrypted` is damaged.
     fn decrypt(&self, person: &str, key: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError>;
-
-    /// Lets a node compare a decrypted text with the type that reads it.
-    #[doc(hidden)]
-    fn compare(
-        &self,
-        _type_name: &'static str,
-        _reader: fn(&[u8]) -> Result<Reread, String>,
-        _text: &[u8],
-    ) {
-    }
 }
 
 /// Why personal data cannot be encrypted or decrypted.
@@ -149,7 +139,6 @@ impl Person {
     /// When this node lacks the root key, the data is damaged, or it cannot be decoded as a `T`.
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
         let text = self.decrypt_bytes(&data.encrypted)?;
-        decryption::suspended(|| self.cipher.compare(type_name::<T>(), Reread::of::<F, T>, &text));
         F::decode_stored(&text).map_err(|_| {
             let (id, expected) = (self.id(), type_name::<T>());
             let message = format!("cannot decode data of person `{id}` as `{expected}`");

@@ -163,10 +163,3 @@ pub(super) fn current(id: &Arc<str>, value: &Bytes) -> Option<(PersonalForm, Opt
         Some((decryption.form, known.flatten()))
     })
 }
-
-/// Calls `run`, in which personal data is serialized as it is stored, also within a response.
-pub(super) fn suspended(run: impl FnOnce()) {
-    let current = CURRENT.take();
-    run();
-    CURRENT.set(current);
-}

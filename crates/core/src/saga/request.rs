@@ -2,15 +2,12 @@ use std::time::Duration;
 
 use crate::fault::quote::quoting;
 use crate::{
-    Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Reread, Retry,
-    StreamName, Timestamp, payload_hash,
+    Command, Due, EncodedCommand, Event, EventShape, Format, RecordedEvent, Retry, StreamName,
+    Timestamp, payload_hash,
 };
 
 /// [`Shape::unread`](crate::Shape::unread) for one type.
 type FindUnread = fn(&[u8]) -> Option<String>;
-
-/// [`Reread::of`] for one type.
-type Reader = fn(&[u8]) -> Result<Reread, String>;
 
 /// Identifies a request within one [`Driver`](super::Driver).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,9 +36,6 @@ pub struct StepRequest {
     pub is_added: bool,
     /// True if the saga goes on although this wait or child may miss an event.
     pub may_miss_events: bool,
-    /// Reads the reply of a call.
-    #[doc(hidden)]
-    pub reread: Option<Reader>,
     /// Finds a value in the recorded reply of a call that the reply's type would drop.
     #[doc(hidden)]
     pub unread: Option<FindUnread>,
@@ -97,7 +91,6 @@ impl StepRequest {
             is_detached: false,
             is_added: false,
             may_miss_events: false,
-            reread: None,
             unread: None,
         }
     }

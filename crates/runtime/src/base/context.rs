@@ -19,7 +19,6 @@ use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::findings::FindingStore;
 use crate::base::followers::Followers;
-use crate::base::guarded_tags::GuardedTags;
 use crate::base::key_stamps::KeyStamps;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
@@ -61,7 +60,6 @@ pub(crate) struct NodeContext {
     /// The findings (health warnings) that the node remembers.
     pub(crate) findings: FindingStore,
     /// Detects events that lack a tag on which a handler relies.
-    pub(crate) guarded_tags: GuardedTags,
     /// Wakes readers that wait for new events of one stream.
     pub(crate) followers: Followers,
     /// Prepares the texts of errors, which may quote personal data, for records and logs.

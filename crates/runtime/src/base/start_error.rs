@@ -54,6 +54,14 @@ pub enum StartFault {
         /// What is wrong with the type.
         reason: String,
     },
+    /// This release would misread or lose stored data, or mix the data of two of its types.
+    #[error("{problem}; {remedy}")]
+    Release {
+        /// What would happen.
+        problem: String,
+        /// What to write in the program.
+        remedy: String,
+    },
     /// Two subscribers have the same name.
     #[error(
         "two subscribers are called `{name}`; names are stored, so each needs its own. Only methods of \

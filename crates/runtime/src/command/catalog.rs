@@ -27,6 +27,8 @@ use crate::base::job_error::JobError;
 use crate::base::shard_rule::ShardRule;
 use crate::base::stored_texts::{COMPENSATION, QUOTE};
 use crate::command::Commands;
+use crate::command::releases::Releases;
+use crate::command::releases::catalog::AnswerTypes;
 
 /// The result of one attempt at a send or a step.
 pub(crate) type AttemptResult = Result<StepResult, JobError>;
@@ -37,6 +39,8 @@ pub(crate) struct Catalog {
     entries: BTreeMap<&'static str, CatalogEntry>,
     /// Set on a shard, so that a saga that cannot draw its own ids is reported.
     pub(crate) shard_rule: Option<Arc<dyn ShardRule>>,
+    /// Set on a running node, so that a replay reads no event in part.
+    pub(crate) releases: Option<Arc<Releases>>,
 }
 
 impl Catalog {
@@ -187,6 +191,11 @@ impl Catalog {
     /// All commands with their handlers, sorted by name.
     pub(crate) fn handlers(&self) -> impl Iterator<Item = (&'static str, &Handler)> {
         self.entries.iter().map(|(name, entry)| (*name, &entry.handler))
+    }
+
+    /// The types of the answers to each command.
+    pub(crate) fn answer_types(&self) -> impl Iterator<Item = (&'static str, AnswerTypes)> {
+        self.entries.iter().map(|(name, entry)| (*name, entry.answer_types))
     }
 
     /// The names of the commands that are sagas.

@@ -132,11 +132,13 @@ impl Committer {
     pub(crate) fn propose(
         &self,
         command: &mut AdmittedCommand<'_>,
-        effect: Effect,
+        mut effect: Effect,
     ) -> Result<Proposal, Fault> {
         if self.node.host.now() >= command.until {
             return Err(too_late());
         }
+
+        self.releases.catalog.complete(&mut effect);
 
         // From here on the effect may be recorded, even if the caller drops the future of the command.
         command.set_in_doubt(true);

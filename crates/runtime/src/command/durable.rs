@@ -189,6 +189,7 @@ impl CommandPath {
             }
             Routed::Elsewhere(answer) => {
                 self.commands.forwarder.report_answer(&answer, &self.views, report).await;
+                self.commands.releases.catalog.check_answer(self.name, &answer.outcome).await?;
                 run.typed
                     .decode_answer(&self.versions, &answer.outcome, answer.offset)
                     .map_err(|failure| run.call.mark_if_in_doubt(failure))
@@ -208,10 +209,7 @@ impl CommandPath {
         report.message_id = outcome.message_id;
         self.wait_visible(offset, report).await;
 
-        // An earlier release or a peer may have encoded the answer, so look for renamed fields.
-        if self.commands.releases.is_before_start(offset) {
-            (self.versions.check_stored_answer)(&self.commands.node, outcome);
-        }
+        self.commands.releases.catalog.check_answer(self.name, outcome).await?;
         run.typed.decode_answer(&self.versions, outcome, Some(offset))
     }
 

@@ -81,6 +81,11 @@ pub(crate) async fn from_tx<A: Author>(
         own_conditions = rules::add_guards(run, tx, author);
     }
 
+    let is_follower = commands.balancer.is_balanced_follower();
+    if is_follower {
+        commands.releases.catalog.catch_up().await?;
+    }
+
     author.prepare_sends(tx).await?;
 
     // No await may follow.
@@ -93,6 +98,11 @@ pub(crate) async fn from_tx<A: Author>(
 
     // Required tags: an event of the program must declare each.
     let requires_tag = check_required(commands, &staged, own_conditions)?;
+
+    // Added tags: the leader may run a release that records an event without such a tag.
+    if is_follower {
+        commands.releases.catalog.widen_tag_conditions(&mut staged.conditions);
+    }
 
     // Sizes: neither the answer nor an event may exceed the limit.
     let limit = commands.node.limits.answer_bytes;

@@ -10,9 +10,6 @@ use crate::command::clock_check::ClockCheck;
 use crate::command::releases::Releases;
 use crate::{Finding, FindingCode};
 
-/// Reports the findings about the names that the program declares for its events, streams and indexes.
-pub(crate) struct DeclaredNames<'a>(pub(crate) &'a Commands);
-
 impl Part for Commands {
     fn held(&self, levels: &mut Vec<FillLevel>) {
         levels.extend(Commands::held(self));
@@ -23,15 +20,6 @@ impl Part for Commands {
             Phase::FinishCommands => Some(Box::pin(self.admission.idle())),
             Phase::CloseAdmission => Some(Box::pin(self.admission.close())),
             _ => None,
-        }
-    }
-}
-
-impl Part for DeclaredNames<'_> {
-    fn findings(&self, _: &NodeContext, found: &mut Vec<Finding>) {
-        let Self(commands) = self;
-        if let Some(collisions) = commands.releases.name_collisions.get() {
-            found.extend(collisions.findings());
         }
     }
 }

@@ -86,7 +86,7 @@ impl PeerEffects {
 
         let attempt = commands.committer.next_attempt(effect.id);
         effect.attempt = attempt;
-        commands.releases.add_tags(&mut effect.events);
+        commands.releases.catalog.add_tags(&mut effect.events);
         let proposal = match commands.committer.propose(&mut call, effect) {
             Ok(proposal) => proposal,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),
@@ -206,7 +206,7 @@ impl PeerEffects {
         };
 
         let mut effect = commands.committer.restamped(&effect);
-        commands.releases.add_tags(&mut effect.events);
+        commands.releases.catalog.add_tags(&mut effect.events);
         let offset = match commands.committer.append_locally(&mut call, effect).await {
             Ok(offset) => offset,
             Err(fault) => return journal_fault_response(&*commands.node.journal, fault),

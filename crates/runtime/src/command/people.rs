@@ -8,10 +8,8 @@
 //! 2. [`blind_index`] hashes values, so that a view can find an encrypted value.
 //! 3. [`ids`] finds the id under which a tenant's person is stored.
 //! 4. [`shared`] finds the people whom tenants share since an earlier release.
-//! 5. [`comparing_cipher`] reports renamed fields within personal data.
 
 mod blind_index;
-pub(crate) mod comparing_cipher;
 mod ids;
 pub(crate) mod keys;
 pub(crate) mod shared;

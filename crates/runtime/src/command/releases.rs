@@ -1,5 +1,5 @@
-//! Keeps a newer release from writing events that an older release in the cluster cannot read, and reports changes
-//! between releases that would lose data silently. `docs/internals/releases.md` describes the rules.
+//! Keeps a release from misreading what others have stored, and from writing events that an older release in the
+//! cluster cannot read. The first is the job of the [`catalog`]. `docs/internals/releases.md` describes the rules.
 //!
 //! A schema is *changed* if it has a version above 1, or if its type declares a past schema (a former name or version
 //! that it can still read). Before the first event of a changed schema, the journal gets a *registration*: a record
@@ -25,17 +25,6 @@
 //! 4. [`assessment`] decides from the members' answers which schemas are held back.
 //! 5. [`gate`] delays or rejects an effect with an event that is held back.
 //!
-//! These modules report risky changes as findings in the node's health:
-//!
-//! 1. [`name_collisions`] lists the event types of the node, and reports names that may have two meanings.
-//! 2. [`twin_events`] reports two event types that are recorded under one name.
-//! 3. [`moved_events`] reports events that a reader misses because their stream or tags have changed. It takes them
-//!    from an [`event_sample`].
-//! 4. [`added_tags`] adds the tags that an older node leaves out of its events, or reports that they are missing.
-//! 5. [`renamed_fields`] reports renamed fields in stored data.
-//! 6. [`field_probe`] and [`variant_probe`] find such fields and variants, by decoding edited copies of a
-//!    [`payload_tree`].
-//!
 //! The readers of an outdated node would silently skip a renamed event, so:
 //!
 //! - Readers check the registrations after each page, and stop before they store a position. Otherwise the newer
@@ -44,38 +33,30 @@
 //!   times out over a skipped event.
 //! - A node that is outdated at its start leaves the files of its views untouched.
 
-mod added_tags;
 mod assessment;
-mod event_sample;
-pub(crate) mod field_probe;
+pub(crate) mod catalog;
 mod gate;
-mod moved_events;
-pub(crate) mod name_collisions;
-mod payload_tree;
 mod registrations;
-pub(crate) mod renamed_fields;
 mod schema;
 mod survey;
-mod twin_events;
-mod variant_probe;
 
 #[cfg(test)]
 mod fuzz;
 
 pub(crate) use self::gate::ReleaseGate;
-pub(crate) use self::name_collisions::NameCollisions;
 pub(crate) use self::registrations::is_registration;
 pub(crate) use self::schema::{EventSchemas, Release};
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, FaultCode, NewEvent, Offset};
+use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, Page, Watermark};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
 use self::assessment::Assessment;
+use self::catalog::JournalCatalog;
 use self::registrations::Registrations;
 use self::schema::Schema;
 use crate::base::context::NodeContext;
@@ -86,8 +67,7 @@ pub(crate) struct Releases {
     node: Arc<NodeContext>,
     /// The release that this node runs.
     pub(crate) own: Release,
-    /// The event types of this node, and the checks on them. Set before the readers of the journal start.
-    pub(crate) name_collisions: OnceLock<NameCollisions>,
+    pub(crate) catalog: JournalCatalog,
     /// Watches for new registrations. `None` if the node has no peers, since no other node can write one then, or if
     /// the journal cannot list records.
     registrations: Option<Registrations>,
@@ -122,7 +102,11 @@ struct SurveyResult {
 
 impl Releases {
     /// Reads the registrations for a node that runs the release `own`.
-    pub(crate) async fn open(node: Arc<NodeContext>, own: Release) -> Result<Self, Fault> {
+    pub(crate) async fn open(
+        node: Arc<NodeContext>,
+        own: Release,
+        catalog: JournalCatalog,
+    ) -> Result<Self, Fault> {
         let journal = &*node.journal;
         let has_peers = node.peers.is_some();
         // Reading the registrations needs `Journal::records`, which lists records by prefix. Only the journals that
@@ -133,7 +117,7 @@ impl Releases {
         let releases = Self {
             node,
             own,
-            name_collisions: OnceLock::new(),
+            catalog,
             registrations,
             registering: tokio::sync::Mutex::new(()),
             has_unregistered: AtomicBool::new(has_unregistered),
@@ -150,24 +134,6 @@ impl Releases {
             releases.read_all_registrations(&*releases.node.journal).await?;
         }
         Ok(releases)
-    }
-
-    /// Stores the event types that the program has declared. `now` is the offset at which this node starts.
-    pub(crate) fn start(&self, mut name_collisions: NameCollisions, now: Offset) {
-        name_collisions.started = now;
-        self.name_collisions.get_or_init(|| name_collisions);
-    }
-
-    /// Completes `events`, which a peer has made, with the tags that this release declares but the peer's does not.
-    pub(crate) fn add_tags(&self, events: &mut [NewEvent]) {
-        if let Some(types) = self.name_collisions.get() {
-            added_tags::add_missing(&self.node, types, events);
-        }
-    }
-
-    /// True if the effect at `offset` was recorded before this node started, so possibly by another release.
-    pub(crate) fn is_before_start(&self, offset: Offset) -> bool {
-        self.name_collisions.get().is_some_and(|types| offset <= types.started)
     }
 
     /// The fault that says why this node is outdated: the journal has a schema that this release cannot read. `None`
@@ -210,14 +176,6 @@ impl Releases {
         limit: usize,
     ) -> Result<Page, Fault> {
         let page = journal.page(after, filter, limit).await?;
-        if let Filter::Names(_) = filter
-            && let Some(types) = self.name_collisions.get()
-        {
-            types.check(&page.events);
-            if self.node.peers.is_some() {
-                added_tags::note_missing(&self.node, types, &page.events);
-            }
-        }
 
         // Check for new registrations only after reading the page. A registration precedes its events in the log, so if
         // the page has skipped an event of a newer schema, this check is sure to find its registration.
@@ -226,6 +184,32 @@ impl Releases {
             Some(fault) => Err(fault.clone()),
             None => Ok(page),
         }
+    }
+
+    /// As [`page`](Self::page), for a subscriber of the events `names`. The page ends before the first effect with an
+    /// event that the subscriber would read in part.
+    ///
+    /// # Errors
+    /// Also `upgrade-pending` if that effect is the next one.
+    pub(crate) async fn page_to_deliver(
+        &self,
+        journal: &dyn Journal,
+        after: Offset,
+        filter: &Filter,
+        limit: usize,
+        names: &[&str],
+    ) -> Result<Page, Fault> {
+        let mut page = self.page(journal, after, filter, limit).await?;
+        let wants = |event: &RecordedEvent| names.contains(&&*event.name);
+        if let Some((index, fault)) = self.catalog.first_unread(&page.events, &wants).await? {
+            let unread = page.events[index].meta.position.offset;
+            if unread <= after.next() {
+                return Err(fault);
+            }
+            page.events.retain(|event| event.meta.position.offset < unread);
+            page.upto = Offset(unread.0 - 1);
+        }
+        Ok(page)
     }
 
     /// Reads new registrations, and then fails like [`check_release`](Self::check_release). Call it after the reads

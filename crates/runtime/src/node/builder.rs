@@ -22,6 +22,7 @@ mod features;
 mod help;
 mod module;
 mod overrides;
+mod retired;
 mod shards;
 mod start;
 mod subscribers;

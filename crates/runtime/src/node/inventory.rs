@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Event, EventVisitor, Kind, Request, StreamEvent, StreamPlace};
+use catga_core::{Event, EventVisitor, Fault, Kind, Request, StreamEvent, StreamPlace};
 
-use crate::Node;
+use crate::{Node, StoredCatalog};
 
 /// The declarations of one node, collected while it is built.
 #[derive(Clone, Debug, Default)]
@@ -61,6 +61,19 @@ pub(crate) struct ReaderVisitor<'a> {
     /// The kind of the reader, as in [`DeclaredEvent::readers`].
     kind: &'static str,
     name: &'static str,
+}
+
+impl Node {
+    /// The names and shapes that the journal has stored.
+    ///
+    /// # Errors
+    /// When the node cannot catch up with the journal, or cannot read it.
+    #[doc(hidden)]
+    pub async fn stored_catalog(&self) -> Result<StoredCatalog, Fault> {
+        self.0.context.current_journal().await?;
+        let stored = self.0.commands.releases.catalog.current().await?;
+        Ok(StoredCatalog::clone(&stored))
+    }
 }
 
 impl Inventory {

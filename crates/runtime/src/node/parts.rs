@@ -6,7 +6,6 @@ use super::{Node, modules, pauses};
 use crate::Finding;
 use crate::base::context::NodeContext;
 use crate::base::part::Part;
-use crate::command::part::DeclaredNames;
 use crate::subscribers::part::Subscribers;
 
 /// A check that looks at several parts, or at the machine.
@@ -42,7 +41,6 @@ impl Node {
             Box::new(&inner.projections),
             Box::new(&inner.tables),
             Box::new(&inner.indexers),
-            Box::new(DeclaredNames(commands)),
             Box::new(&inner.dependencies),
             Box::new(subscribers),
             Box::new(&*inner.jobs.sends),

@@ -9,7 +9,6 @@ mod projections;
 mod provenance;
 mod table_statements;
 mod tables;
-mod unknown_events;
 mod view_copies;
 
 // These folders are no programs, since each program compiles the generic code of a node again.

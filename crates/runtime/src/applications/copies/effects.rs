@@ -159,9 +159,11 @@ impl Translation<'_> {
                 EventMeta::new(Position::default(), event.stream.clone(), 1, Timestamp::default());
             let name = event.name.as_ref().into();
             let payload = event.payload.clone();
-            let checked =
-                own.check(&RecordedEvent { name, schema, payload, tags: [].into(), meta });
-            checked.map_err(|why| format!("`{}` in version {schema}: {why}", event.name))?;
+            let tags = event.tags.as_slice().into();
+            let copy = RecordedEvent { name, schema, payload, tags, meta };
+            own.check(&copy)
+                .map_err(|why| format!("`{}` in version {schema}: {why}", event.name))?;
+            self.commands.releases.catalog.admit_copy(own.message.id, own.shape, &copy);
         }
         Ok(event)
     }

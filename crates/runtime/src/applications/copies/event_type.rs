@@ -3,11 +3,13 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{
-    EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace, panic_message,
+    EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace,
+    panic_message,
 };
 
 use crate::base::message_type::MessageType;
-use crate::command::releases::{EventSchemas, NameCollisions};
+use crate::command::releases::EventSchemas;
+use crate::command::releases::catalog::Declared;
 
 /// An event type that an application exports or imports.
 #[derive(Clone, Copy)]
@@ -22,8 +24,9 @@ pub(crate) struct EventType {
     pub(crate) is: fn(&RecordedEvent) -> bool,
     /// Decodes an event only to see whether that succeeds.
     decode: fn(&RecordedEvent) -> Result<(), String>,
+    pub(super) shape: fn() -> EventShape,
     /// Registers the schema and the names of this type with the node.
-    pub(crate) declare: fn(&mut EventSchemas, &mut NameCollisions),
+    pub(crate) declare: fn(&mut EventSchemas, &mut Declared),
 }
 
 /// The event types of one export or import, in the order in which the program lists them.
@@ -39,9 +42,10 @@ impl EventVisitor for EventTypes {
             category: E::Stream::CATEGORY,
             is: RecordedEvent::is::<E>,
             decode: |event| event.decode::<E>().map(drop).map_err(|error| error.to_string()),
-            declare: |schemas, name_collisions| {
+            shape: EventShape::of::<E>,
+            declare: |schemas, declared| {
                 schemas.add::<E>();
-                name_collisions.add_with_stream::<E>();
+                declared.add_with_stream::<E>();
             },
         });
     }

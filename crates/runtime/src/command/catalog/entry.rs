@@ -10,6 +10,7 @@ use catga_host::BoxFuture;
 
 use super::AttemptResult;
 use crate::base::message_type::without_path;
+use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::CurrentJob;
 use crate::command::views::Views;
@@ -74,6 +75,7 @@ pub(crate) struct CatalogEntry {
     pub(super) rust_name: &'static str,
     /// The name of the format of the command and its answers.
     pub(super) format: &'static str,
+    pub(super) answer_types: AnswerTypes,
     pub(crate) schemas: CommandSchemas,
     /// The first version with the current schema of the reply. It is computed lazily, since finding it means trying all
     /// past versions.

@@ -22,6 +22,7 @@ use super::entry::{
 use crate::base::job_error::JobError;
 use crate::base::stored_texts::QUOTE;
 use crate::base::typed_json;
+use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::{CommandSchemas, reply_since};
 use crate::command::views::Views;
 
@@ -98,6 +99,7 @@ impl Catalog {
             sharded: None,
             rust_name: type_name::<M>(),
             format: M::Format::NAME,
+            answer_types: AnswerTypes::of::<M>(),
             schemas: CommandSchemas::of::<M>(),
             reply_since: LazyLock::new(reply_since::<M>),
             check: |payload| decode::<M>(payload).map(drop),

@@ -106,7 +106,9 @@ impl Committer {
                 Ok(Target::Remote(leader)) => {
                     let remaining = call.until.saturating_sub(self.node.host.now());
                     call.set_in_doubt(true);
-                    let request = effect_request(effect.clone(), remaining);
+                    let mut sent = effect.clone();
+                    self.releases.catalog.complete(&mut sent);
+                    let request = effect_request(sent, remaining);
                     match leader_call.send(&leader, request).await {
                         Ok(Some(answer)) => break Ok(answer.offset.unwrap_or_default()),
                         // The request must be sent again.

@@ -121,6 +121,7 @@ impl Committer {
         // No caller can ask for the answer of this effect, so that field carries the cause.
         effect.answer = cause.as_ref().map(PassedCause::answer).unwrap_or_default();
         effect.metadata = metadata(context);
+        self.releases.catalog.complete(&mut effect);
         effect
     }
 }

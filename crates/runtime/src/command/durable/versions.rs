@@ -27,7 +27,6 @@ use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::admission::stored_shapes::ShapeMark;
 use crate::command::forward::SentVersion;
-use crate::command::releases::renamed_fields;
 use crate::command::schemas::CommandSchemas;
 
 /// The schemas of one command type, and the functions that compare its payloads with those of other builds.
@@ -43,8 +42,6 @@ pub(crate) struct CommandVersions {
     build: OnceLock<u64>,
     build_of: fn(&NodeContext) -> u64,
     rejection_without_data: fn(&Bytes) -> Result<Bytes, String>,
-    /// Reports a renamed field in an answer that was recorded before this node started.
-    pub(super) check_stored_answer: fn(&NodeContext, &RecordedOutcome),
 }
 
 /// The versions for which the program declares a past schema, in ascending order.
@@ -63,7 +60,6 @@ impl CommandVersions {
             build: OnceLock::new(),
             build_of: build_of::<M>,
             rejection_without_data: rejection_without_data::<M::Format>,
-            check_stored_answer: renamed_fields::check_answer::<M>,
         }
     }
 

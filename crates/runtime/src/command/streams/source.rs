@@ -45,22 +45,20 @@ impl Source for Streams {
         aggregate: AggregateType,
     ) -> BoxFuture<'a, Result<AggregateSlice, Fault>> {
         Box::pin(async move {
+            let catalog = &self.releases.catalog;
             // Two aggregates may fold one stream, so the cached state may have another type.
             if let Some(state) = self.aggregates.get(stream).filter(|state| state.is(aggregate.id))
             {
                 let later = self.node.journal.stream_after(stream, state.version).await?;
+                if !later.events.is_empty() {
+                    catalog.check_events(&later.events).await?;
+                }
                 return Ok(AggregateSlice { state: Some(state), later, next: None });
             }
             self.node.copied.check_own(stream)?;
 
-            // Raise a finding if an earlier release has recorded this aggregate's events in another stream, where this
-            // load would miss them.
-            let name_collisions = self.releases.name_collisions.get();
-            if let Some(name_collisions) = name_collisions
-                && let Some(check) = name_collisions.move_check(aggregate.id, aggregate.events)
-            {
-                // Ignore the check's error. It reads other streams, and damage in one of them must not fail this load.
-                _ = Box::pin(check.load(&self.node, stream)).await;
+            if let Some(moves) = catalog.admit_reader(aggregate.id, aggregate.events).await? {
+                Box::pin(catalog.check_moves(&moves, stream, Offset::ZERO)).await?;
             }
 
             if let Some(codec) = aggregate.snapshots
@@ -70,12 +68,6 @@ impl Source for Streams {
             }
 
             let slice = self.read_page(stream, Offset::ZERO).await?;
-            if !slice.later.events.is_empty()
-                && let Some(name_collisions) = name_collisions
-            {
-                name_collisions.add_folded(aggregate.id, aggregate.events);
-                name_collisions.check_fields(&slice.later.events);
-            }
             if slice.next.is_some() {
                 // The stream has more than one page, so fail at once if it has ended. An ended stream's state is never
                 // cached, so each load would otherwise fold all its events, only to fail at the last one.
@@ -93,11 +85,7 @@ impl Source for Streams {
         Box::pin(async move {
             // Yield between pages, so that folding a long stream does not starve the other tasks on this thread.
             yield_now().await;
-            let slice = self.read_page(stream, after).await?;
-            if let Some(name_collisions) = self.releases.name_collisions.get() {
-                name_collisions.check_fields(&slice.later.events);
-            }
-            Ok(slice)
+            self.read_page(stream, after).await
         })
     }
 
@@ -107,11 +95,8 @@ impl Source for Streams {
         }
     }
 
-    fn admit_event(&self, _id: TypeId, shape: fn() -> EventShape) -> Result<(), Fault> {
-        if let Some(name_collisions) = self.releases.name_collisions.get() {
-            name_collisions.twins.add(shape().identity);
-        }
-        Ok(())
+    fn admit_event(&self, id: TypeId, shape: fn() -> EventShape) -> Result<(), Fault> {
+        self.releases.catalog.admit_event(id, shape)
     }
 
     fn cache_state(&self, stream: &StreamName, state: AggregateState) {
@@ -185,6 +170,7 @@ impl Streams {
     async fn read_page(&self, stream: &StreamName, after: Offset) -> Result<AggregateSlice, Fault> {
         let applied = self.node.journal.applied().get();
         let page = self.node.journal.stream_page(stream, after, PAGE).await?;
+        self.releases.catalog.check_events(&page.events).await?;
         let has_more = page.upto < applied && page.upto > after;
         let next = has_more.then_some(page.upto);
         Ok(AggregateSlice { state: None, later: StreamSlice { events: page.events }, next })
@@ -217,6 +203,7 @@ impl Streams {
             self.read_page(stream, Offset::ZERO).await?
         } else {
             let later = self.node.journal.stream_after(stream, state.version).await?;
+            self.releases.catalog.check_events(&later.events).await?;
             AggregateSlice { later, ..AggregateSlice::default() }
         };
         Ok(Some(AggregateSlice { state: Some(state), ..slice }))

@@ -21,7 +21,6 @@ use catga_journal::failpoints::Failpoint;
 use super::declared_events::name_and_value;
 use super::list_tags::ListTags;
 use super::{AllViews, KnownView, Views};
-use crate::base::guarded_tags;
 use crate::command::Commands;
 
 /// What a programmer can do about a handler whose guard has failed in each run.
@@ -188,15 +187,15 @@ pub(crate) fn check_required(
 ) -> Result<bool, Fault> {
     let mut requires_tag = false;
     for condition in staged.conditions.iter().take(own_conditions) {
-        if let Condition::TagQuiet { tag, after } = condition {
-            check_tag(commands, staged, tag, *after)?;
+        if let Condition::TagQuiet { tag, .. } = condition {
+            check_tag(commands, staged, tag)?;
             requires_tag = true;
         }
     }
     Ok(requires_tag)
 }
 
-fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag, after: Offset) -> Result<(), Fault> {
+fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag) -> Result<(), Fault> {
     // Perhaps only the event that the handler records in other cases declares the tag. A rejection lacks that event.
     if staged.events.is_empty() && staged.sends.is_empty() {
         return Ok(());
@@ -210,11 +209,6 @@ fn check_tag(commands: &Commands, staged: &Staged, tag: &Tag, after: Offset) -> 
              `Tag::new` the name and the value of a field in `#[event(tag = …)]`, or declare the aggregate of that \
              event with `.aggregate::<…>()` on the builder"
         )));
-    }
-
-    // A peer with another release may record an event without the tag, which `guarded_tags` then reports.
-    if after > Offset::ZERO && commands.node.peers.is_some() {
-        guarded_tags::note_guard(&commands.node, name, after);
     }
     Ok(())
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::{
-    Aggregate, Decryption, EventMeta, EventVisitor, Fault, NewEvent, Position, RecordedEvent,
-    StreamEvent, StreamName, StreamPlace, Timestamp, new_event, panic_message,
+    Aggregate, Decryption, EventMeta, EventShape, EventVisitor, Fault, NewEvent, Position,
+    RecordedEvent, StreamEvent, StreamName, StreamPlace, Timestamp, new_event, panic_message,
 };
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -29,7 +29,8 @@ pub(crate) struct EventTypes {
 
 /// One portable event type. Its Rust type is erased, and only the function pointers still know it.
 pub(super) struct EventType {
-    id: TypeId,
+    pub(super) id: TypeId,
+    pub(super) shape: fn() -> EventShape,
     /// The type of the aggregate to whose streams the event belongs.
     aggregate: TypeId,
     pub(super) name: &'static str,
@@ -72,6 +73,7 @@ impl EventTypes {
         self.all.retain(|declared| declared.id != TypeId::of::<E>());
         self.all.push(EventType {
             id: TypeId::of::<E>(),
+            shape: EventShape::of::<E>,
             aggregate: TypeId::of::<E::Stream>(),
             name: E::NAME,
             version: E::VERSION,

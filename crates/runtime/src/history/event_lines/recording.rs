@@ -175,7 +175,7 @@ impl Staging<'_> {
 
     /// Checks `line`, and builds the parts of its effect.
     async fn stage(&mut self, line: &Line) -> Result<StagedLine, Fault> {
-        let Commands { node, gate, .. } = self.commands;
+        let Commands { node, gate, releases, .. } = self.commands;
         // No default zone is needed, since the importer has converted the time to RFC 3339.
         let at = line.time(None).map_err(Fault::invalid)?;
 
@@ -191,6 +191,7 @@ impl Staging<'_> {
             let message = "its event is larger than `limits.answer_bytes`";
             return Err(Fault::new(FaultCode::AnswerTooLarge, message));
         }
+        releases.catalog.admit_event(event_type.id, event_type.shape)?;
         gate.admit_published(&event).await?;
 
         self.place_in_stream(line, event_type, &mut event, &mut writes).await?;

@@ -12,6 +12,7 @@ use catga_journal::{EventScan, PAGE_BYTES, Search};
 
 use super::{EventPage, Events};
 use crate::HistoryCursor;
+use crate::command::releases::catalog::add_tags_to_recorded;
 
 /// The maximum number of events in a page.
 const PAGE_EVENTS: usize = 1000;
@@ -59,13 +60,21 @@ impl Events {
             range = self.range()?;
         }
         let started_at = node.host.now();
+        let mut untagged = Vec::new();
         if !self.selection.tags.is_empty() {
-            Box::pin(self.check_tags(range.after)).await;
+            let catalog = &self.node.commands().releases.catalog;
+            untagged =
+                Box::pin(catalog.untagged_types(&self.selection.tags, self.selection.shapes()))
+                    .await?;
         }
 
         let mut scan = self.begin_scan(range);
         let mut next = self.start_cursor().unwrap_or_else(|| node.position(scan.at).into());
-        let search = self.selection.search();
+        let mut search = self.selection.search();
+        if !untagged.is_empty() {
+            // The summaries have only the tags that were recorded.
+            search.tags.clear();
+        }
         // A read of one stream starts without summaries, since the journal links each stream's events and can jump
         // between them. Summaries help such a read only to skip the old part of a long stream. So it uses them only if
         // `since` is set, and only from the second iteration of the loop.
@@ -75,11 +84,14 @@ impl Events {
         let mut bytes = 0;
         while !range.is_passed_by(&scan) {
             let has_skipped = uses_summaries && self.skip(&mut scan, &search, range);
-            let scanned = if has_skipped {
+            let mut scanned = if has_skipped {
                 Vec::new()
             } else {
                 node.journal.scan(&mut scan, scan_limit).await?
             };
+            for event in &mut scanned {
+                add_tags_to_recorded(&untagged, event);
+            }
             uses_summaries |= search.since.is_some();
             next = next.moved_to(&scan);
 
@@ -157,19 +169,5 @@ impl Events {
         scan.at = target;
         scan.index = None;
         true
-    }
-
-    /// Warns if this read may miss events because an earlier release has recorded them without a selected tag. Only the
-    /// events after the offset `after` count.
-    async fn check_tags(&self, after: Offset) {
-        let commands = self.node.commands();
-        let selection = &self.selection;
-        let Some(event_types) = commands.releases.name_collisions.get() else { return };
-        let wants = |event: &RecordedEvent| {
-            event.meta.position.offset > after && selection.matches_apart_from_tags(event)
-        };
-        for tag in &selection.tags {
-            event_types.check_tag(&commands.node, tag, selection.shapes(), &wants).await;
-        }
     }
 }

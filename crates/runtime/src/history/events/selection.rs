@@ -30,8 +30,7 @@ pub(super) enum EventKind {
         names: &'static [&'static str],
         /// True if a recorded event is of this type.
         is: fn(&RecordedEvent) -> bool,
-        /// Describes the type. A read by tag uses this to warn if an earlier release recorded such events without that
-        /// tag.
+        /// Describes the type. A read by tag uses this to compute the tags that an earlier release has left out.
         shape: fn() -> EventShape,
     },
     /// The name under which events were recorded.
@@ -89,13 +88,9 @@ impl Selection {
     }
 
     pub(super) fn matches(&self, event: &RecordedEvent) -> bool {
-        self.tags.iter().all(|tag| event.tags.contains(tag)) && self.matches_apart_from_tags(event)
-    }
-
-    /// True if `event` would match if it had all selected tags.
-    pub(super) fn matches_apart_from_tags(&self, event: &RecordedEvent) -> bool {
-        let Self { stream, kinds, tags: _, correlation, since } = self;
-        stream.as_ref().is_none_or(|stream| event.meta.stream == *stream)
+        let Self { stream, kinds, tags, correlation, since } = self;
+        tags.iter().all(|tag| event.tags.contains(tag))
+            && stream.as_ref().is_none_or(|stream| event.meta.stream == *stream)
             && (kinds.is_empty() || kinds.iter().any(|kind| kind.matches(event)))
             && (correlation.is_none() || event.meta.correlation == *correlation)
             && since.is_none_or(|since| event.meta.at >= since)

@@ -249,7 +249,7 @@ impl Assembly {
             let declared = self.wiring.inventory.event(event.message.name);
             declared.version = Some(event.version);
             declared.category = Some(event.category);
-            (event.declare)(&mut self.wiring.schemas, &mut self.wiring.name_collisions);
+            (event.declare)(&mut self.wiring.schemas, &mut self.wiring.declared);
         }
     }
 }

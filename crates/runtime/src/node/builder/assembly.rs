@@ -13,7 +13,7 @@ mod registrar;
 mod timed_dispatch;
 
 use std::any::{TypeId, type_name};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use catga_config::Settings;
@@ -35,6 +35,7 @@ use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::command::durable::CommandVersions;
 use crate::command::forward::RemoteHandlers;
 use crate::command::releases::Release;
+use crate::command::releases::catalog::Declarations;
 use crate::command::views::Views;
 use crate::history::event_lines::PortableEvents;
 use crate::leases::singleton::Singleton;
@@ -201,7 +202,7 @@ impl Assembly {
 
         self.wiring.claim_name_of::<T::Event>();
         self.wiring.schemas.add::<T::Event>();
-        self.wiring.name_collisions.add::<T::Event>();
+        self.wiring.declared.add::<T::Event>();
         self.wiring.inventory.reader("subscriber", T::NAME).add::<T::Event>();
 
         // Reserve the subscriber's name here only for an ephemeral event. For a recorded event, several methods may
@@ -296,6 +297,21 @@ impl Assembly {
         announcement.subscribers.extend(subscribers.map(ToOwned::to_owned));
         announcement.subscribers.sort();
         announcement
+    }
+
+    /// What the program declares about the values that it stores.
+    pub(crate) fn declarations(&self) -> Declarations {
+        let inventory = &self.wiring.inventory;
+        let mut parts = BTreeSet::new();
+        for (name, request) in &inventory.requests {
+            if !matches!(request.handler, "remote" | "import") {
+                parts.insert(format!("handler/{name}"));
+            }
+        }
+        for (kind, name) in inventory.events.values().flat_map(|event| &event.readers) {
+            parts.insert(format!("{kind}/{name}"));
+        }
+        self.wiring.declared.complete(parts, self.catalog.answer_types().collect())
     }
 
     /// Describes the release that this node runs: its event types, and its commands whose handlers take a `Tx`.

@@ -23,7 +23,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
             for event in outbox.messages() {
                 assembly.wiring.inventory.event(event.name).readers.insert(("outbox", outbox.name));
             }
-            outbox.declare(&mut assembly.wiring.name_collisions);
+            outbox.declare(&mut assembly.wiring.declared);
 
             outbox.check(&mut assembly.wiring.faults);
             assembly.claim_bridge_name(outbox.name);

@@ -206,7 +206,7 @@ impl UntypedBuilder {
         });
 
         let mut faults = std::mem::take(&mut assembly.wiring.faults);
-        faults.append(&mut assembly.wiring.name_collisions.refused);
+        faults.append(&mut assembly.wiring.declared.faults);
         if !faults.is_empty() {
             return Err(StartError::new(faults));
         }

@@ -20,7 +20,8 @@ use crate::base::message_type::MessageType;
 use crate::base::reads::check_view_read;
 use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
-use crate::command::releases::{EventSchemas, NameCollisions};
+use crate::command::releases::EventSchemas;
+use crate::command::releases::catalog::Declared;
 use crate::command::views::{AllViews, DeclaredEvents, KnownView, ViewReach, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
@@ -81,8 +82,8 @@ pub struct Wiring {
     pub(crate) dependencies: Dependencies,
     /// The event types that the node reads.
     pub(crate) schemas: EventSchemas,
-    /// The declared event types and aggregates, collected to detect a name that is used for two different things.
-    pub(crate) name_collisions: NameCollisions,
+    /// The event types that the builder names, for the journal's catalog.
+    pub(crate) declared: Declared,
     /// What the program declares, for the dashboard.
     pub(crate) inventory: Inventory,
     /// The declared `Unique`s and blind indexes.
@@ -123,7 +124,7 @@ impl Default for Wiring {
             table_backend: None,
             dependencies: Dependencies::default(),
             schemas: EventSchemas::default(),
-            name_collisions: NameCollisions::default(),
+            declared: Declared::default(),
             inventory: Inventory::default(),
             indexes: Vec::new(),
             tenants: TenantRules::default(),
@@ -190,7 +191,7 @@ impl Wiring {
             self.faults.push(StartFault::TwoProjections { name: P::NAME });
         }
         P::visit_events(&mut self.schemas);
-        P::visit_events(&mut self.name_collisions);
+        P::visit_events(&mut self.declared);
         P::visit_events(&mut self.inventory.reader("projection", P::NAME));
 
         let cell = Arc::new(ViewCell::new(P::default()));
@@ -260,7 +261,7 @@ impl Wiring {
         }
 
         T::visit_events(&mut self.schemas);
-        T::visit_events(&mut self.name_collisions);
+        T::visit_events(&mut self.declared);
         T::visit_events(&mut self.inventory.reader("table", T::NAME));
 
         let table = Arc::new(TableState::of::<T>());
@@ -310,7 +311,7 @@ impl Wiring {
         A::visit_events(&mut self.schemas);
         A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
         self.views.add_aggregate(DeclaredEvents::of(&[], A::visit_events));
-        self.name_collisions.add_aggregate::<A>();
+        self.declared.add_aggregate::<A>();
         // The condition is constant, so that a program without indexes does not contain their code.
         if const { A::INDEXING.is_some() } {
             self.declare_states::<A>();

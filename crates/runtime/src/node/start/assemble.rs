@@ -47,7 +47,7 @@ impl Assembly {
         durability: Durability,
     ) -> Node {
         let context = commands.node.clone();
-        let metrics = self.connect(&commands, now);
+        let metrics = self.connect(&commands);
         let mut remote_handlers = RemoteHandlers::new();
         let jobs = self.register_handlers(&commands, &metrics, &mut remote_handlers);
 
@@ -113,10 +113,9 @@ impl Assembly {
 
     /// Passes the declarations of the services to `commands`. Also connects the `dependencies` (the outside systems
     /// that the services call) to the node. Returns the metrics of the node.
-    fn connect(&mut self, commands: &Commands, now: Offset) -> Arc<Metrics> {
+    fn connect(&mut self, commands: &Commands) -> Arc<Metrics> {
         let context = &commands.node;
         context.tenant_rules.get_or_init(|| take(&mut self.wiring.tenants));
-        commands.releases.start(take(&mut self.wiring.name_collisions), now);
         self.wiring.reach.link(&self.views);
         commands.views.get_or_init(|| take(&mut self.wiring.views));
 
@@ -151,6 +150,7 @@ impl Assembly {
         }
 
         // The scheduler needs the handlers with a `Tx`, and the handlers of sagas and imports need the scheduler.
+        self.catalog.releases = Some(commands.releases.clone());
         let scheduler = Scheduler::new(commands.clone(), take(&mut self.catalog), joined, metrics);
         commands.catalog.get_or_init(|| Arc::downgrade(&scheduler.catalog));
         let links = self.applications.links();

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use super::resume::Resumed;
 use super::{Starting, balancing, journal_fault};
 use crate::applications::shards::identity::ShardStart;
+use crate::command::releases::catalog::record_release;
 use crate::maintenance::database_checkpoint::DatabaseCheckpointer;
 use crate::maintenance::rehearsal::rehearse_at_start;
 use crate::maintenance::retention::{Readers, Retention};
-use crate::maintenance::unknown_events;
 use crate::node::health::keep_checking;
 use crate::scheduler::downtime::{LastReading, report_if_uncounted};
 use crate::views::copies::ViewCopies;
@@ -16,9 +16,9 @@ use crate::{Node, StartError, applications};
 
 impl Starting {
     pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
-        let Self { host, is_held, durability, backups, mut assembly, parts, tasks, .. } = self;
-        let Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing } =
-            resumed;
+        let Self { host, is_held, durability, backups, mut assembly, parts, mut tasks, .. } = self;
+        let Resumed { commands, is_current, now, last_reading, stored_views, hashing } = resumed;
+        tasks.extend(Box::pin(record_release(&commands)).await);
         let shard = assembly.shard.take();
         let singletons = std::mem::take(&mut assembly.singletons);
         let view_copies = ViewCopies::new(commands.node.clone(), stored_views.clone());
@@ -40,8 +40,6 @@ impl Starting {
         node.0.tables.reach(node.position().offset, &host).await;
         if is_current {
             node.0.indexers.wait_for_short_builds(&*host).await;
-            let task = unknown_events::search(node.0.commands.clone(), bookmarks).await;
-            node.0.tasks.lock().extend(task);
         }
         // Join the peers only now that the views have caught up, since peers send work to a node as soon as it has
         // announced itself.

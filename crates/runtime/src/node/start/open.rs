@@ -1,4 +1,5 @@
-//! The first stage of the start. It starts the supervisor, opens the databases of the tables, makes the node's context,
+//! The first stage of the start. It compares the release with the journal's catalog,
+//! starts the supervisor, opens the databases of the tables, makes the node's context,
 //! and opens the node's session in the journal. That also raises the engine version of a new or an old journal.
 
 use std::sync::Arc;
@@ -16,6 +17,8 @@ use crate::base::lifecycle::Lifecycle;
 use crate::base::misses::Misses;
 use crate::base::supervisor::Supervisor;
 use crate::command::Commands;
+use crate::command::forward::catch_up;
+use crate::command::releases::catalog::JournalCatalog;
 use crate::sends::stage;
 use crate::views::tables;
 
@@ -26,6 +29,17 @@ impl Starting {
             && self.parts.peers.is_none()
         {
             return Err(balancing::without_peers(command));
+        }
+
+        let journal = self.parts.journal.clone();
+        let catalog =
+            JournalCatalog::new(journal, self.parts.peers.is_some(), self.assembly.declarations());
+        // A release that is refused here has written nothing. A journal that is behind may lack the record that lets
+        // the release pass.
+        if check_catalog(&catalog).await.is_err() {
+            let caught_up = catch_up(&*self.host, &*self.parts.journal, self.limits.start_wait);
+            caught_up.await.map_err(journal_fault)?;
+            check_catalog(&catalog).await?;
         }
 
         // The supervisor comes first, since all background work runs under it. It begins by reading which attempts were
@@ -48,13 +62,16 @@ impl Starting {
         let opening = Commands::open(
             context,
             announcement,
-            release,
+            (release, catalog),
             cipher,
             assembly.person_ids_are_global,
             &assembly.wiring.indexes,
             stage,
         );
-        opening.await.map_err(journal_fault)
+        let commands = opening.await.map_err(journal_fault)?;
+        // Only now has the node caught up with its peers.
+        check_catalog(&commands.releases.catalog).await?;
+        Ok(commands)
     }
 
     async fn open_tables(&mut self, supervisor: &Arc<Supervisor>) -> Result<(), StartError> {
@@ -92,7 +109,6 @@ impl Starting {
             lifecycle: Lifecycle::running(),
             supervisor,
             findings: FindingStore::new(host.clone()),
-            guarded_tags: Default::default(),
             misses: Misses::default(),
             key_stamps: Default::default(),
             copied: std::mem::take(&mut self.assembly.copied),
@@ -101,4 +117,10 @@ impl Starting {
             error_texts: ErrorTexts::new(journal.clone(), self.assembly.person_cipher.clone()),
         })
     }
+}
+
+/// Fails if this release would misread or lose what the journal has stored.
+async fn check_catalog(catalog: &JournalCatalog) -> Result<(), StartError> {
+    let faults = Box::pin(catalog.start_faults()).await.map_err(journal_fault)?;
+    if faults.is_empty() { Ok(()) } else { Err(StartError::new(faults)) }
 }

@@ -10,7 +10,6 @@ use catga_host::Task;
 use super::restore::Restored;
 use super::standing_down::without_leading;
 use super::{Starting, journal_fault};
-use crate::base::named_files::NamedFiles;
 use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
 use crate::maintenance::retention::withdraw_report;
@@ -37,8 +36,6 @@ pub(super) struct Resumed {
     /// with the current clocks to find out how long no node was running.
     pub(super) last_reading: Option<LastReading>,
     pub(super) stored_views: Vec<Arc<dyn StoredView>>,
-    /// The files in which the search for events with unknown names (`unknown_events::search`) saves its progress.
-    pub(super) bookmarks: Option<NamedFiles>,
     /// The task that hashes the executable. The hash tells whether this build has written an aggregate's snapshot.
     pub(super) hashing: Option<Task>,
 }
@@ -64,7 +61,6 @@ impl Starting {
         // further events. Do so before any view is loaded, since a view may have to be rebuilt from the first event.
         Box::pin(withdraw_report(&commands)).await;
 
-        let bookmarks = self.parts.views.as_ref().map(ViewStore::bookmark_files);
         let mut hashing = None;
         // An outdated release leaves the stored views as they are, for the newer one.
         if is_current {
@@ -86,7 +82,7 @@ impl Starting {
         self.tasks.extend(Box::pin(adoption).await.map_err(journal_fault)?);
 
         let stored_views = recovery.into_views();
-        Ok(Resumed { commands, is_current, now, last_reading, stored_views, bookmarks, hashing })
+        Ok(Resumed { commands, is_current, now, last_reading, stored_views, hashing })
     }
 
     /// Loads the tables and the projections. Returns the task that hashes the executable, if snapshots need the hash.

@@ -76,6 +76,9 @@ impl Run {
         command: Option<&str>,
         result: StepResult,
     ) -> Result<StoredResult, String> {
+        if let Some(command) = command {
+            self.scheduler.commands.releases.catalog.admit_result(command, &result);
+        }
         let stored = stored_result(&self.scheduler.catalog, command, result);
         let bytes = stored.payload.len();
         let limit = self.scheduler.node.limits.answer_bytes;

@@ -8,7 +8,7 @@
 //! Another release may also have recorded a value that this one would drop. [`check_commands`] and [`check_call`] find
 //! such values, and the saga then pauses until a release reads them.
 
-use catga_core::saga::{StepRequest, StepResult};
+use catga_core::saga::{Action, StepRequest, StepResult};
 use catga_core::{
     Answer, DomainError, EncodedCommand, Fault, FaultCode, Format, Outcome, Request, Wire,
 };
@@ -52,6 +52,23 @@ pub(crate) fn current_result(
         }
         (result, _) => Ok(result),
     }
+}
+
+/// Fails if this build would drop a value of the event that `step` has received. `request` has claimed the step.
+pub(crate) fn check_event(
+    catalog: &Catalog,
+    step: &RecordedStep,
+    request: &StepRequest,
+) -> Result<(), String> {
+    if let Action::Event(matcher) = &request.action
+        && let Some(releases) = &catalog.releases
+        && let Some(result) = step.result()
+        && let StepResult::Event(event) = result.to_result(&step.plan.target)
+    {
+        let checked = releases.catalog.check_received((matcher.shape)(), &event);
+        checked.map_err(|fault| fault.message().to_owned())?;
+    }
+    Ok(())
 }
 
 /// The digests that the recorded input of `step` may have in the current schema. A *digest* is a hash of an input that

@@ -24,7 +24,7 @@ use catga_host::BoxFuture;
 
 use super::{EventSet, MapError};
 use crate::base::message_type::MessageType;
-use crate::command::releases::NameCollisions;
+use crate::command::releases::catalog::Declared;
 use crate::{People, StartFault};
 
 /// Publishes recorded events to a broker, at least once and in order for each stream.
@@ -63,7 +63,7 @@ struct EventMapping {
     names: &'static [&'static str],
     event_type: MessageType,
     /// Adds the type to the node's list of event types.
-    declare: fn(&mut NameCollisions),
+    declare: fn(&mut Declared),
     /// True if a recorded event has this type, or is upcast to it.
     matches: fn(&RecordedEvent) -> bool,
     map: Box<MapEvent>,
@@ -132,7 +132,7 @@ impl Outbox {
             name: E::NAME,
             names: E::NAMES,
             event_type: MessageType::of::<E>(),
-            declare: NameCollisions::add_with_stream::<E>,
+            declare: Declared::add_with_stream::<E>,
             matches: RecordedEvent::is::<E>,
             map: Box::new(move |event, message, people| {
                 Ok(Box::pin(map(event.decode()?, message, people.clone())))
@@ -161,10 +161,10 @@ impl Outbox {
         self.mappings.iter().map(|mapping| mapping.event_type)
     }
 
-    /// Adds the outbox's event types to the node's list, in which the node looks for colliding names.
-    pub(crate) fn declare(&self, name_collisions: &mut NameCollisions) {
+    /// Adds the outbox's event types to the node's list.
+    pub(crate) fn declare(&self, declared: &mut Declared) {
         for mapping in &self.mappings {
-            (mapping.declare)(name_collisions);
+            (mapping.declare)(declared);
         }
     }
 

@@ -78,6 +78,7 @@ impl ParkedRange {
         let mut read_upto = Cursor::before(self.first).upto;
         while found.len() == 1 && read_upto < self.last.offset {
             let page = owner.journal().stream_page(stream, read_upto, PAGE).await?;
+            owner.commands.releases.catalog.check_events(&page.events).await?;
             let taken = page.events.iter().filter(|event| is_taken(event)).map(EventPosition::of);
             found.extend(taken.filter(|position| self.first < *position && *position <= self.last));
             read_upto = page.upto;

@@ -86,7 +86,8 @@ impl Subscription {
         loop {
             let names = self.events_of_all_releases();
             let filter = if is_unfiltered { Filter::All } else { Filter::Names(names) };
-            let page = commands.releases.page(journal, after, &filter, limit).await?;
+            let page =
+                commands.releases.page_to_deliver(journal, after, &filter, limit, names).await?;
 
             // The watch is asked after the read. The record of a release precedes its events in the log, so the watch
             // has fired if the page has passed one of them.

@@ -268,11 +268,6 @@ impl ViewStore {
     pub(crate) fn index_files(&self) -> NamedFiles {
         self.0.within("indexes", "")
     }
-
-    /// The subdirectory for bookmarks. A bookmark records how far a search of the history has come.
-    pub(crate) fn bookmark_files(&self) -> NamedFiles {
-        self.0.within("bookmarks", ".bookmark")
-    }
 }
 
 /// The [stamp](crate::base::stamp::stamp) in a checkpoint's header: a hash that identifies the effect at the

@@ -1,33 +1,37 @@
-//! A release that changes the aggregate, the key or the tags of an event is reported to those who miss the old events.
+//! No load and no saga goes on without the events that another release has recorded in another stream, or in part.
 
 use catga_tests::office::*;
 
-/// The event `noted` of another release, with its aggregate.
+/// The event `noted` and its aggregate in another release.
 macro_rules! release {
-    ($event:ident, $aggregate:ident, $category:literal, $($options:tt)*) => {
-        #[derive(Event, Serialize, Deserialize)]
-        #[event(name = "noted", stream = $aggregate, $($options)*)]
-        struct $event {
-            book: String,
-            text: String,
-            #[serde(default)]
-            shelf: u32,
-        }
+    ($name:ident, $category:tt, $text:ident, $($options:tt)*) => {
+        mod $name {
+            use catga::prelude::*;
 
-        #[derive(Clone, Default)]
-        struct $aggregate;
+            #[derive(Event, Serialize, Deserialize)]
+            #[event(name = "noted", stream = Book, $($options)*)]
+            pub(super) struct Noted {
+                pub(super) book: String,
+                #[serde(default)]
+                $text: String,
+            }
 
-        #[aggregate(name = $category)]
-        impl $aggregate {
-            fn noted(&mut self, _event: &$event) {}
+            #[derive(Clone, Default)]
+            pub(super) struct Book;
+
+            #[aggregate(name = $category)]
+            impl Book {
+                fn noted(&mut self, _event: &Noted) {}
+            }
         }
     };
 }
 
-release!(Renamed, Diary, "diary", key = book);
-release!(Moved, Album, "album", key = book, past_stream = "book");
-release!(Rekeyed, ByText, "book", key = text);
-release!(Tagged, WithTags, "book", key = book, tag = text, tag = shelf);
+release!(renamed, "diary", text, key = book);
+release!(moved, "album", text, key = book, past_stream = "book");
+release!(rekeyed, "book", text, key = text);
+release!(both_keys, "book", text, key = text, past_stream = "book");
+release!(reworded, "book", words, key = book);
 
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "load")]
@@ -39,35 +43,23 @@ struct Loading;
 impl Loading {
     async fn load(&self, cmd: Load, tx: &mut Tx) -> Answer<()> {
         match &*cmd.0 {
-            "diary" => _ = tx.load::<Diary>(&cmd.1).await?,
-            "album" => _ = tx.load::<Album>(&cmd.1).await?,
-            "by text" => _ = tx.load::<ByText>(&cmd.1).await?,
-            "end" => {
+            "renamed" => _ = tx.load::<renamed::Book>(&cmd.1).await?,
+            "moved" => _ = tx.load::<moved::Book>(&cmd.1).await?,
+            "rekeyed" => _ = tx.load::<rekeyed::Book>(&cmd.1).await?,
+            "both keys" => _ = tx.load::<both_keys::Book>(&cmd.1).await?,
+            "reworded" => _ = tx.load::<reworded::Book>(&cmd.1).await?,
+            _ => {
                 let mut book = tx.load::<Book>(&cmd.1).await?.expect("it exists");
                 book.end(Noted { book: cmd.1, text: String::new() });
             }
-            _ => _ = tx.load::<Book>(&cmd.1).await?,
         }
         Ok(())
     }
 }
 
-/// Runs `test` with the saga `new`, after `old` has begun and the books `a` and `b` have got a note.
-fn after_release(old: Function, new: Function, test: impl AsyncFn(&TestApp)) {
-    run(1, async |host| {
-        let mut app = TestApp::start_with(&host, old, |it| it.service(|_| Loading)).await;
-        app.publish("before", "zero").await;
-        app.begin().await;
-        app.publish("a", "one").await;
-        app.publish("b", "two").await;
-        app.release(new).await;
-        test(&app).await;
-    });
-}
-
 /// A saga that sleeps, and then waits for an event.
 macro_rules! waiting {
-    ($event:ident, $key:literal) => {
+    ($event:ty, $key:literal) => {
         function!(|saga, _, _| {
             saga.sleep(MINUTE).await;
             Ok(saga.next::<$event>($key).await?.book)
@@ -75,174 +67,109 @@ macro_rules! waiting {
     };
 }
 
-fn after_restart(test: impl AsyncFn(&TestApp)) {
-    after_release(waiting!(Noted, "a"), waiting!(Noted, "a"), test);
-}
-
-fn codes(app: &TestApp) -> Vec<&'static str> {
-    app.node().health().findings.iter().map(|it| it.code).collect()
-}
-
-async fn load(app: &TestApp, aggregate: &str, key: &str) -> Vec<&'static str> {
-    app.node().send(Load(aggregate.into(), key.into())).await.expect("loaded");
-    codes(app)
-}
-
-#[test]
-fn a_load_that_misses_events_is_reported_unless_their_stream_is_loaded_too() {
-    for aggregate in ["diary", "album"] {
-        after_restart(async |app| {
-            assert_eq!(load(app, aggregate, "new").await, [""; 0]);
-            assert_eq!(load(app, aggregate, "b").await, ["events-moved"]);
-            assert_eq!(load(app, "book", "b").await, [""; 0]);
-        });
-    }
-}
-
-#[test]
-fn a_load_by_another_key_is_reported() {
-    after_restart(async |app| assert_eq!(load(app, "by text", "two").await, ["events-moved"]));
-}
-
-#[test]
-fn a_load_by_another_key_is_reported_also_if_the_oldest_stream_has_ended() {
+/// Runs `test` with the saga `new`, after its former release has begun and the books `a` and `b` have got a note. The
+/// builder of the new release names no event, so its start passes as that of a rollback does.
+fn after_release(new: Function, test: impl AsyncFn(&TestApp)) {
     run(1, async |host| {
-        let saga = waiting!(Noted, "a");
-        let mut app = TestApp::start_with(&host, saga, |it| it.service(|_| Loading)).await;
+        let mut app =
+            TestApp::start_with(&host, waiting!(Noted, "a"), |it| it.service(|_| Loading)).await;
+        app.publish("before", "zero").await;
+        app.publish("ended", "zero").await;
+        load(&app, "end", "ended").await.expect("ended");
+        app.begin().await;
         app.publish("a", "one").await;
         app.publish("b", "two").await;
-        load(&app, "end", "a").await;
-        app.release(saga).await;
-        assert_eq!(load(&app, "by text", "two").await, ["events-moved"]);
-    });
-}
-
-#[test]
-fn ended_streams_do_not_hide_an_open_one_between_them() {
-    run(1, async |host| {
-        let saga = waiting!(Noted, "a");
-        let mut app = TestApp::start_with(&host, saga, |it| it.service(|_| Loading)).await;
-        for (book, notes) in [("a", 300), ("b", 1), ("c", 300), ("d", 300)] {
-            let fill = move |tx: &mut Tx| (0..notes).for_each(|_| tx.append(noted(book, "one")));
-            app.transact(fill).await.expect("noted");
-        }
-        for (ended, found) in [(&["a", "c", "d"][..], &["events-moved"][..]), (&["b"], &[])] {
-            for book in ended {
-                load(&app, "end", book).await;
-            }
-            app.release(saga).await;
-            assert_eq!(load(&app, "by text", "one").await, found);
-        }
-    });
-}
-
-/// Runs `test` with the saga `new`. Only one note, amid many, has another text than its book.
-fn after_late_difference(new: Function, test: impl AsyncFn(&TestApp)) {
-    run(1, async |host| {
-        let old = waiting!(Noted, "a");
-        let mut app = TestApp::start_with(&host, old, |it| it.service(|_| Loading)).await;
-        app.begin().await;
-        for index in 0..600 {
-            app.publish("b", if index == 300 { "one" } else { "b" }).await;
-        }
         app.release(new).await;
         test(&app).await;
     });
 }
 
-#[test]
-fn a_late_difference_is_reported_to_a_load() {
-    after_late_difference(waiting!(Noted, "a"), async |app| {
-        assert_eq!(load(app, "by text", "one").await, ["events-moved"]);
-    });
+async fn load(app: &TestApp, aggregate: &str, key: &str) -> Result<(), String> {
+    app.node().send(Load(aggregate.into(), key.into())).await.map_err(|failure| failure.to_string())
 }
 
 #[test]
-fn a_late_difference_is_reported_to_a_wait() {
-    after_late_difference(waiting!(Rekeyed, "one"), async |app| {
-        app.pass(2 * MINUTE).await;
-        assert_eq!(codes(app), ["events-moved"]);
-    });
-}
-
-#[test]
-fn a_late_difference_is_reported_to_a_read_by_tag() {
-    after_late_difference(waiting!(Noted, "a"), async |app| {
-        app.node()
-            .events()
-            .of::<Tagged>()
-            .tag(Tag::new("text", "one"))
-            .page(9)
-            .await
-            .expect("read");
-        assert_eq!(codes(app), ["events-untagged"]);
-    });
-}
-
-#[test]
-fn a_wait_that_misses_an_event_is_reported() {
-    for (new, found) in [
-        (waiting!(Moved, "a"), &["events-moved"][..]),
-        (waiting!(Renamed, "a"), &["events-moved"]),
-        (waiting!(Rekeyed, "one"), &["events-moved"]),
-        (waiting!(Moved, "before"), &[]),
-        (waiting!(Noted, "a"), &[]),
-    ] {
-        after_release(waiting!(Noted, "a"), new, async |app| {
-            app.pass(2 * MINUTE).await;
-            assert_eq!(codes(app), found);
+fn a_load_fails_if_its_events_are_in_a_stream_that_has_not_ended() {
+    for aggregate in ["renamed", "moved"] {
+        after_release(waiting!(Noted, "a"), async |app| {
+            assert_eq!(load(app, aggregate, "new").await, Ok(()));
+            assert_eq!(load(app, aggregate, "ended").await, Ok(()));
+            let why = load(app, aggregate, "b").await.expect_err("it would miss a note");
+            assert!(why.contains("are stored in book/b"), "{why}");
         });
     }
 }
 
 #[test]
-fn a_read_by_a_tag_that_old_events_lack_is_reported() {
-    after_restart(async |app| {
-        let (all, text) = (app.node().events().of::<Tagged>(), Tag::new("text", "two"));
-        all.clone().tag(Tag::new("shelf", &7)).page(9).await.expect("read");
-        all.clone().tag(text.clone()).after(app.node().position()).page(9).await.expect("read");
-        assert_eq!(codes(app), [""; 0]);
-        all.tag(text).page(9).await.expect("read");
-        assert_eq!(codes(app), ["events-untagged"]);
-    });
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "noted", stream = Book, key = book)]
-struct Reworded {
-    book: String,
-    words: Option<String>,
-}
-
-#[test]
-fn a_renamed_field_of_an_event_that_only_a_saga_reads_is_reported() {
-    after_release(waiting!(Noted, "a"), waiting!(Reworded, "a"), async |app| {
-        app.pass(2 * MINUTE).await;
-        assert_eq!(codes(app), ["event-in-doubt"]);
+fn a_program_that_declares_the_former_aggregate_loads_both() {
+    run(1, async |host| {
+        let configure = |builder: catga::Builder| builder.service(|_| Loading).aggregate::<Book>();
+        let app = TestApp::start_with(&host, waiting!(Noted, "a"), configure).await;
+        app.publish("b", "two").await;
+        assert_eq!(load(&app, "moved", "b").await, Ok(()));
     });
 }
 
 #[test]
-fn a_renamed_field_of_a_recorded_result_is_reported() {
-    macro_rules! quoting {
-        ($event:ident) => {
+fn a_load_by_another_key_fails_unless_that_is_declared() {
+    after_release(waiting!(Noted, "a"), async |app| {
+        let why = load(app, "rekeyed", "two").await.expect_err("it would miss a note");
+        assert!(why.contains("have the key (book)"), "{why}");
+    });
+    after_release(waiting!(Noted, "a"), async |app| {
+        assert_eq!(load(app, "both keys", "two").await, Ok(()));
+    });
+}
+
+#[test]
+fn a_load_drops_no_value() {
+    after_release(waiting!(Noted, "a"), async |app| {
+        let why = load(app, "reworded", "b").await.expect_err("it would drop the text");
+        assert!(why.contains("has a value in `text`"), "{why}");
+    });
+}
+
+#[test]
+fn a_saga_waits_for_a_release_that_reads_its_event_whole() {
+    for (new, why) in [
+        (waiting!(moved::Noted, "a"), "are stored in book/a"),
+        (waiting!(renamed::Noted, "a"), "are stored in book/a"),
+        (waiting!(rekeyed::Noted, "one"), "have the key (book)"),
+        (waiting!(reworded::Noted, "a"), "has a value in `text`"),
+    ] {
+        run(1, async |host| {
+            let mut app = TestApp::start(&host, waiting!(Noted, "a")).await;
+            app.begin().await;
+            app.publish("a", "one").await;
+            app.release(new).await;
+            app.pass(2 * MINUTE).await;
+            let status = app.saga().status().await.expect("it exists");
+            let shown = format!("{status:?} {:?}", app.node().health().degraded);
+            assert!(shown.contains(why), "{shown}");
+        });
+    }
+}
+
+#[test]
+fn a_saga_does_not_replay_an_event_in_part() {
+    macro_rules! receiving {
+        ($event:ty) => {
             function!(|saga, _, _| {
-                let json = r#"{"book": "a", "text": "one"}"#;
-                let quote = async || Ok(serde_json::from_str(json).expect("JSON"));
-                let _quote: Answer<$event> = saga.run("quote", quote).await;
-                saga.next::<$event>("a").await?;
-                saga.sleep(HOUR).await;
-                ok("")
+                let book = saga.next::<$event>("a").await?.book;
+                saga.sleep(MINUTE).await;
+                Ok(book)
             })
         };
     }
     run(1, async |host| {
-        let mut app = TestApp::start(&host, quoting!(Noted)).await;
+        let mut app = TestApp::start(&host, receiving!(Noted)).await;
         app.begin().await;
         app.publish("a", "one").await;
         app.pass(SECOND).await;
-        app.release(quoting!(Reworded)).await;
-        assert_eq!(codes(&app), ["field-in-doubt"; 2]);
+        app.release(receiving!(reworded::Noted)).await;
+        app.assert_blocked(SagaState::Paused, "has a value in `text`").await;
+        app.release(receiving!(Noted)).await;
+        assert_eq!(app.answer().await, ok("a"));
     });
 }
 

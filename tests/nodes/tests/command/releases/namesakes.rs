@@ -93,10 +93,8 @@ fn with_invoices() -> Builder {
 }
 
 #[test]
-fn an_event_of_another_aggregate_is_skipped_and_reported_unless_that_is_declared() {
-    let created = Outbox::event::<Created>;
-    assert_eq!(published(Catga::builder(), created), (vec![1], vec!["event-in-doubt"]));
-    assert_eq!(published(with_invoices(), created), (vec![1], vec![]));
+fn an_event_of_another_aggregate_is_skipped() {
+    assert_eq!(published(Catga::builder(), Outbox::event::<Created>), (vec![1], vec![]));
 }
 
 #[test]
@@ -105,44 +103,11 @@ fn an_event_of_a_past_stream_is_read() {
     assert_eq!(published(Catga::builder(), Outbox::event::<Created>), (vec![1, 2], vec![]));
 }
 
-#[derive(Serialize, Deserialize)]
-struct ByHand {
-    id: u64,
-}
-
-impl catga::Message for ByHand {
-    const NAME: &'static str = "created";
-    type Format = catga::MessagePack;
-}
-
-impl Event for ByHand {
-    const EPHEMERAL: bool = false;
-
-    fn stream(&self) -> Option<catga::StreamName> {
-        Some(catga::StreamName::of::<Order>(&self.id))
-    }
-}
-
-impl catga::StreamEvent for ByHand {
-    type Stream = Order;
-}
-
 #[test]
-fn an_event_without_categories_is_reported_in_another_aggregate() {
-    assert_eq!(published(with_invoices(), Outbox::event::<ByHand>).1, ["event-in-doubt"]);
-}
-
-#[test]
-fn an_event_that_has_moved_with_a_new_version_is_still_read() {
-    let read = published(Catga::builder(), Outbox::event::<Third>);
-    assert_eq!(read, (vec![100, 200], vec!["event-in-doubt"]));
-}
-
-#[test]
-fn a_former_name_with_an_undeclared_version_or_stream_is_reported() {
-    let found = vec!["event-in-doubt"];
-    assert_eq!(published(with_invoices(), Outbox::event::<Opened>), (vec![], found.clone()));
-    assert_eq!(published(with_invoices(), Outbox::event::<Placed>), (vec![100, 200], found));
+fn a_past_schema_reads_no_event_of_another_aggregate() {
+    assert_eq!(published(Catga::builder(), Outbox::event::<Third>), (vec![100], vec![]));
+    assert_eq!(published(Catga::builder(), Outbox::event::<Placed>), (vec![100], vec![]));
+    assert_eq!(published(Catga::builder(), Outbox::event::<Opened>), (vec![], vec![]));
 }
 
 #[test]
@@ -156,11 +121,27 @@ fn an_outbox_does_not_publish_half_of_a_split_event() {
     assert!(ids.is_empty() && found.contains(&"dead-letters"), "{ids:?} {found:?}");
 }
 
+event!(Ranked, name = "ranked", stream = RankOrder);
+
+#[derive(Clone, Default)]
+struct RankOrder;
+
+#[aggregate(name = "order")]
+impl RankOrder {
+    fn ranked(&mut self, _event: &Ranked) {}
+}
+
+/// Why the start of `builder` is refused.
+fn refusal(builder: Builder) -> Option<String> {
+    run(1, async |host| builder.host(host).start().await.err().map(|error| error.to_string()))
+}
+
 #[test]
-fn two_aggregates_of_one_name_are_reported_unless_they_are_views_of_one_stream() {
-    let found = |builder| published(builder, Outbox::event::<Created>).1;
-    assert_eq!(found(with_invoices().aggregate::<SortOrder>()), ["aggregate-name-shared"]);
-    assert_eq!(found(with_invoices().aggregate::<Order>().aggregate::<OrderView>()), [""; 0]);
+fn two_aggregates_of_one_name_are_refused_unless_they_are_views_of_one_stream() {
+    let why =
+        refusal(Catga::builder().aggregate::<Order>().aggregate::<RankOrder>()).expect("refused");
+    assert!(why.contains("are both called `order`"), "{why}");
+    assert_eq!(refusal(Catga::builder().aggregate::<Order>().aggregate::<OrderView>()), None);
 }
 
 event!(Cancelled, name = "created", stream = Order);
@@ -176,15 +157,26 @@ impl Cancelling {
 }
 
 #[test]
-fn two_events_of_one_name_and_aggregate_are_reported_unless_one_is_a_copy() {
+fn two_events_of_one_name_and_aggregate_are_refused_unless_one_is_a_copy() {
     event!(Created, name = "created", stream = Order);
-    assert_eq!(published(with_invoices(), Outbox::event::<Cancelled>).1, ["event-name-shared"]);
-    assert_eq!(published(with_invoices(), Outbox::event::<Created>).1, [""; 0]);
+    let beside_order = |events: fn(Outbox) -> Outbox| {
+        let outbox = events(Outbox::new("out", MemoryBroker::new().topic("out")));
+        refusal(Catga::builder().aggregate::<Order>().publish(outbox))
+    };
+    let why = beside_order(Outbox::event::<Cancelled>).expect("refused");
+    assert!(why.contains("are both recorded as `created`"), "{why}");
+    assert_eq!(beside_order(Outbox::event::<Created>), None);
+}
+
+#[test]
+fn an_event_that_its_aggregate_would_take_for_another_is_not_recorded() {
     run(1, async |host| {
-        let builder = Catga::builder().host(host).aggregate::<Order>().service(|_| Cancelling);
-        let node = builder.start().await.expect("it starts");
-        node.send(FirstBill { id: 1 }).await.expect("recorded");
-        assert_eq!(node.health().findings.pop().map(|it| it.code), Some("event-name-shared"));
+        let node =
+            Catga::builder().host(host).service(|_| Cancelling).start().await.expect("it starts");
+        let failure = node.send(FirstBill { id: 1 }).await.map(drop).expect_err("refused");
+        assert!(failure.to_string().contains("are both recorded as `created`"), "{failure}");
+        node.publish(Cancelled { id: 1 }).await.expect_err("refused");
+        assert!(node.events().named("created").page(9).await.expect("read").events.is_empty());
     });
 }
 
@@ -236,71 +228,32 @@ fn a_command_and_a_reply_without_their_past_schemas_are_read_by_the_next_ones() 
     });
 }
 
-macro_rules! sold {
-    ($name:ident, $version:literal, $($field:tt)*) => {
-        #[derive(Event, Serialize, Deserialize)]
-        #[event(name = "sold", version = $version, stream = Item, key = id)]
-        struct $name {
-            id: u64,
-            $($field)*
-        }
-    };
-}
-
-sold!(Sold, 1, discount: Option<u64>);
-sold!(Renamed, 2, rebate: Option<u64>);
-sold!(Sparse, 2, #[serde(skip_serializing_if = "Option::is_none")] rebate: Option<u64>);
-sold!(Aliased, 2, #[serde(alias = "discount")] rebate: Option<u64>);
-sold!(Removed, 2,);
-
-#[derive(Clone, Default)]
-struct Item;
-
-#[aggregate(name = "item")]
-impl Item {
-    fn sold(&mut self, _event: &Renamed) {}
-}
-
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "load")]
-struct Load;
+struct Load(String);
 
 struct Loading;
 
 #[service]
 impl Loading {
-    async fn load(&self, _cmd: Load, tx: &mut Tx) -> Answer<()> {
-        tx.load::<Item>(&1).await?;
-        tx.load::<Order>(&1).await?;
-        tx.load::<SortOrder>(&2).await?;
+    async fn load(&self, cmd: Load, tx: &mut Tx) -> Answer<()> {
+        match &*cmd.0 {
+            "order" => _ = tx.load::<Order>(&1).await?,
+            _ => _ = tx.load::<RankOrder>(&1).await?,
+        }
         Ok(())
     }
-}
-
-#[test]
-fn a_field_that_may_be_renamed_without_a_past_schema_is_reported() {
-    let is_reported = |events: fn(Outbox) -> Outbox| {
-        run(1, async |host| {
-            let outbox = events(Outbox::new("out", MemoryBroker::new().topic("out")).from_start());
-            let node = Catga::builder().host(host).publish(outbox).start().await.expect("started");
-            node.publish(Sold { id: 1, discount: Some(30) }).await.expect("recorded");
-            node.host().sleep(2 * SECOND).await;
-            node.health().findings.iter().any(|it| it.code == "event-in-doubt")
-        })
-    };
-    assert!(is_reported(Outbox::event::<Renamed>) && is_reported(Outbox::event::<Sparse>));
-    assert!(!is_reported(Outbox::event::<Aliased>) && !is_reported(Outbox::event::<Removed>));
 }
 
 #[test]
 fn aggregates_that_are_not_declared_are_checked_when_they_are_loaded() {
     run(1, async |host| {
         let node = Catga::builder().host(host).service(|_| Loading).start().await.expect("started");
-        node.publish(Sold { id: 1, discount: Some(30) }).await.expect("recorded");
-        node.publish(Created { id: 1 }).await.expect("recorded");
-        node.publish(Sorted { id: 2 }).await.expect("recorded");
-        node.send(Load).await.expect("loaded");
-        let codes: Vec<_> = node.health().findings.iter().map(|it| it.code).collect();
-        assert_eq!(codes, ["aggregate-name-shared", "event-in-doubt"]);
+        node.publish(Billed { id: 1 }).await.expect("recorded");
+        node.send(Load("order".into()))
+            .await
+            .expect("the invoice of that key is another aggregate");
+        let failure = node.send(Load("rank".into())).await.expect_err("refused");
+        assert!(failure.to_string().contains("are both called `order`"), "{failure}");
     });
 }

@@ -107,8 +107,6 @@ impl MeasuredNode<'_> {
             "view" => 3 * PROJECTIONS,
             // A manifest, and the temporary file of an interrupted write.
             "index manifest" => 2 * INDEX_STORES,
-            // That of the search for unknown events, and the temporary file of an interrupted write.
-            "bookmark" => 2,
             "cursor" | "known" => NODE_SUBSCRIBERS,
             "reserve" => RESERVED_PIECES,
             // The identity, the initial membership, the lock and the notes of attempts.
@@ -151,7 +149,6 @@ fn kind(path: &Path) -> String {
             "index manifest".to_owned()
         }
         Some("views") => "view".to_owned(),
-        Some("bookmarks") => "bookmark".to_owned(),
         Some("reserve") => "reserve".to_owned(),
         _ => path.extension().unwrap_or_default().to_string_lossy().into_owned(),
     }

@@ -59,6 +59,11 @@ impl CommandAuthor<'_, '_, '_> {
 
         let rejection = self.answer.as_ref().err().and_then(Failure::rejection);
         let code = rejection.map(|rejection| rejection.code);
+        let catalog = &commands.releases.catalog;
+        match code {
+            Some(code) => catalog.admit_rejection(path.name, code, effect.answer.bytes()),
+            None => catalog.admit_reply(path.name),
+        }
         match run.call.joined {
             Some(job) => answer_job(job, code, &mut effect)?,
             None => answer_caller(run, code, &mut effect),

@@ -2,12 +2,15 @@
 //!
 //! It notes a wait that may miss an event, so that the saga [pauses](crate::sagas::machine::missed_events).
 
+use std::sync::Arc;
+
 use catga_core::saga::{EventMatcher, StepResult};
 use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 
 use super::Signals;
 use super::reading::Signal;
 use crate::base::tenant_rules::TenantScope;
+use crate::command::releases::catalog::Moves;
 use crate::command::streams::tenants::is_built_in;
 use crate::sagas::machine::event_wait::{EventWait, NextEvent, StreamEnd};
 use crate::sagas::records::event::{EventCursor, MissedEvents};
@@ -43,10 +46,12 @@ pub(super) struct EventSearch {
     is_cursor_inherited: bool,
     /// The current and former names of the event.
     names: &'static [&'static str],
+    /// Set if another release may have recorded the event in another stream.
+    moves: Option<Arc<Moves>>,
 }
 
 impl Signals {
-    /// Finds the cursor at which the search for each `awaited` event begins. Also reports events that have moved.
+    /// Finds the cursor at which the search for each `awaited` event begins.
     pub(super) async fn prepare_searches(
         &mut self,
         sagas: &SagaRuntime,
@@ -56,7 +61,7 @@ impl Signals {
         let commands = &sagas.scheduler.commands;
         let began = &saga.history.began;
         let journal = &*commands.node.journal;
-        let name_collisions = commands.releases.name_collisions.get();
+        let catalog = &commands.releases.catalog;
 
         let mut searches = Vec::new();
         let mut previous_event = None;
@@ -81,20 +86,11 @@ impl Signals {
                 && Some(cursor.offset) < began.events_from
                 && !began.cursors.contains_key(&plan.cursor_name(&plan.operation));
 
-            // Check whether an earlier release has recorded the awaited events in another stream, where this wait would
-            // miss them.
             let stream = StreamName::from_stored(plan.target.as_str());
             let stream =
                 commands.streams.stream_of_wait(stream, began.context.tenant.as_deref()).await?;
-            let event_type = (matcher.shape)().id;
-            if let Some(name_collisions) = name_collisions
-                && let Some(check) =
-                    name_collisions.move_check(event_type, || vec![(matcher.shape)()])
-            {
-                let after = Offset(cursor.offset.saturating_sub(1));
-                // A fault of this check is ignored, since damage in other streams must not stop this saga.
-                _ = Box::pin(check.wait(&commands.node, &stream, after)).await;
-            }
+            let shape = (matcher.shape)();
+            let moves = catalog.admit_reader(shape.id, || vec![shape]).await?;
 
             searches.push(EventSearch {
                 step,
@@ -105,6 +101,7 @@ impl Signals {
                 follows_previous,
                 is_cursor_inherited,
                 names: matcher.names,
+                moves,
             });
         }
         Ok(searches)
@@ -122,9 +119,10 @@ impl Signals {
         signals: &mut Vec<Signal>,
     ) -> Result<(), Fault> {
         let node = &*scheduler.node;
+        let catalog = &scheduler.commands.releases.catalog;
         let mut previous_event = None;
         for search in searches {
-            let EventSearch { step, stream, matches, may_miss_events, names, .. } = search;
+            let EventSearch { step, stream, matches, may_miss_events, names, moves, .. } = search;
             let cursor = match (search.follows_previous, previous_event.take()) {
                 (false, _) => search.cursor,
                 (true, Some(event)) => event,
@@ -154,7 +152,7 @@ impl Signals {
 
             match wait.next_event(end).await? {
                 NextEvent::Found(event) => {
-                    check_fields(scheduler, &event);
+                    catalog.check_events(std::slice::from_ref(&event)).await?;
                     previous_event = Some(EventCursor::of(&event.meta));
                     let offset = event.meta.position.offset;
                     let index = event.meta.index;
@@ -166,6 +164,10 @@ impl Signals {
                     break;
                 }
                 NextEvent::Absent => {
+                    if let Some(moves) = &moves {
+                        let after = Offset(cursor.offset.saturating_sub(1));
+                        Box::pin(catalog.check_moves(moves, &wait.stream, after)).await?;
+                    }
                     if let Some(StreamEnd { offset, at, fault }) = wait.stream_end(end).await? {
                         self.times.insert(step, at);
                         let result = Ok(StepResult::Fault(fault));
@@ -210,12 +212,5 @@ impl Signals {
             }
             Err(fault) => Err(fault),
         }
-    }
-}
-
-/// Reports an `event` that the saga gets, if one of its fields may have been renamed.
-fn check_fields(scheduler: &Scheduler, event: &RecordedEvent) {
-    if let Some(name_collisions) = scheduler.commands.releases.name_collisions.get() {
-        name_collisions.check_fields(std::slice::from_ref(event));
     }
 }

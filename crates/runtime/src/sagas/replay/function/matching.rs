@@ -23,7 +23,7 @@ use super::mismatches::check_message;
 use super::{Claim, Function};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
-use crate::sagas::records::upcast::check_call;
+use crate::sagas::records::upcast::{check_call, check_event};
 use crate::sagas::replay::stand_ins::{PlanBatch, ReplayProgress};
 use crate::sagas::replay::unclaimed::{Likeness, has_same_kind};
 
@@ -233,6 +233,7 @@ impl Function {
         } else if plan.digest != request.digest {
             self.changed_inputs.note(&request, number, self.unclaimed.digests(number));
         }
+        check_event(self.catalog(), history.step(number), &request).map_err(Blocker::by_code)?;
 
         self.unclaimed.remove(number, plan);
         if let Some(claims) = &mut self.claims {

@@ -1,0 +1,175 @@
+//! The journal's catalog: the names and shapes of the events and answers that it has stored, and the releases that have
+//! run on it. `docs/internals/releases.md` has the design.
+//!
+//! Suppose that a release renames the field `bonus` of `wallet.filled`. The catalog has an entry with the former shape,
+//! so that release does not start. If it adds the field instead, it starts, and its first such event brings a second
+//! entry. After a rollback, the former release finds that entry, and fails the loads that would drop a bonus.
+//!
+//! 1. [`stored`] has the records.
+//! 2. [`declarations`] has what the program declares, and [`used_types`] the types that the node has met.
+//! 3. [`comparison`] compares the two at the start, and [`differences`] words its refusals.
+//! 4. [`recording`] adds the entries to the effects that need them, and [`adoption`] records the release.
+//! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
+//! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
+
+mod added_tags;
+mod adoption;
+mod comparison;
+mod declarations;
+mod differences;
+mod moves;
+mod reading;
+mod recording;
+mod seen;
+mod stored;
+mod used_types;
+
+#[cfg(test)]
+mod fuzz;
+
+use std::any::TypeId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use catga_core::{EventShape, Fault, Offset, Schema, StreamName};
+use catga_engine::RecordWrite;
+use catga_journal::{Journal, RecordWatch};
+use parking_lot::Mutex;
+
+pub(crate) use self::added_tags::add_tags_to_recorded;
+pub(crate) use self::adoption::record_release;
+pub use self::comparison::Refusal;
+pub(crate) use self::declarations::{AnswerTypes, Declarations, Declared};
+pub(crate) use self::moves::Moves;
+use self::recording::Pending;
+use self::seen::Seen;
+pub use self::stored::{EntryKind, StoredCatalog, StoredEntry, StoredRelease};
+use self::stored::{HEAD, KnownRecords};
+use self::used_types::UsedTypes;
+use crate::StartFault;
+
+/// A node's copy of the catalog, and what follows from it for the types of this release.
+pub(crate) struct JournalCatalog {
+    pub(crate) declarations: Declarations,
+    journal: Arc<dyn Journal>,
+    /// False for a journal that cannot list records, and so has no catalog.
+    is_supported: bool,
+    has_peers: bool,
+    /// The key [`HEAD`].
+    head: StreamName,
+    watch: Arc<RecordWatch>,
+    /// Counts the notifications of `watch`. The copy is stale while `handled` is lower.
+    notified: AtomicU64,
+    handled: AtomicU64,
+    /// The copy has the entries of all effects up to this offset.
+    complete_upto: AtomicU64,
+    /// The types of events and answers whose entries are recorded or pending.
+    written: Seen,
+    /// These two mirror lists of `state`, so that a command takes no lock while they are empty.
+    has_pending: AtomicBool,
+    has_misfits: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    stored: Arc<StoredCatalog>,
+    known: KnownRecords,
+    /// The offset of the record [`HEAD`] when `stored` was read.
+    head: Option<Offset>,
+    used: UsedTypes,
+    /// The used types that would drop a value of one of their entries.
+    misfits: Vec<EventShape>,
+    /// The types of replies and rejections in which a field of one of their entries may have another name.
+    renamed_answers: Vec<(EntryKind, Schema)>,
+    /// By the type of an aggregate, or of an event that a saga awaits. Cleared when `stored` or `used` grows.
+    moves: BTreeMap<TypeId, Option<Arc<Moves>>>,
+    pending: Vec<Pending>,
+    /// The record of this release, and the entries that it adopts. Empty once the journal has that record.
+    release_records: Vec<RecordWrite>,
+}
+
+catga_core::debug_struct!(JournalCatalog, |catalog| release: catalog.declarations.release.id);
+
+impl JournalCatalog {
+    /// Reads nothing yet.
+    pub(crate) fn new(
+        journal: Arc<dyn Journal>,
+        has_peers: bool,
+        declarations: Declarations,
+    ) -> Self {
+        let state = State { used: declarations.named.clone(), ..State::default() };
+        Self {
+            declarations,
+            // Only the journals that keep a journal time can list records.
+            is_supported: journal.time_ms().is_some(),
+            has_peers,
+            head: StreamName::from_stored(HEAD),
+            watch: journal.watch_records(HEAD),
+            journal,
+            notified: AtomicU64::new(0),
+            handled: AtomicU64::new(0),
+            complete_upto: AtomicU64::new(0),
+            written: Seen::default(),
+            has_pending: AtomicBool::new(false),
+            has_misfits: AtomicBool::new(false),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Why this release must not start on the journal, as far as this node has applied it.
+    pub(crate) async fn start_faults(&self) -> Result<Vec<StartFault>, Fault> {
+        let stored = self.current().await?;
+        Ok(self.declarations.refusals(&stored).into_iter().map(Refusal::into_start_fault).collect())
+    }
+
+    /// The catalog, as far as this node has applied the journal.
+    pub(crate) async fn current(&self) -> Result<Arc<StoredCatalog>, Fault> {
+        self.refresh().await?;
+        Ok(Arc::clone(&self.state.lock().stored))
+    }
+
+    /// True if the journal has reported a change of the catalog that this copy lacks. The report comes a moment after
+    /// the change is readable.
+    fn is_stale(&self) -> bool {
+        if self.watch.take_lowest().is_some() {
+            self.notified.fetch_add(1, Ordering::AcqRel);
+        }
+        self.notified.load(Ordering::Acquire) > self.handled.load(Ordering::Acquire)
+    }
+
+    /// Reads the records that this copy lacks.
+    async fn refresh(&self) -> Result<(), Fault> {
+        let notified = self.notified.load(Ordering::Acquire);
+        let applied = self.journal.applied().get();
+        if self.is_supported {
+            let head = self.journal.record(&self.head).await?.map(|record| record.offset);
+            let is_new = head > self.state.lock().head;
+            if is_new {
+                let records = stored::read_records(&*self.journal).await?;
+                self.add_records(records, head)?;
+            }
+        }
+        self.handled.fetch_max(notified, Ordering::AcqRel);
+        self.complete_upto.fetch_max(applied.0, Ordering::AcqRel);
+        Ok(())
+    }
+
+    fn add_records(&self, records: stored::Records, head: Option<Offset>) -> Result<(), Fault> {
+        let state = &mut *self.state.lock();
+        let stored = Arc::make_mut(&mut state.stored);
+        let known_entries = stored.entries.len();
+        let added = stored.add(records, &mut state.known);
+
+        // Also after an error, since the entries before it count as known from now on.
+        let stored = Arc::clone(&state.stored);
+        for entry in &stored.entries[known_entries..] {
+            self.compare_new_entry(state, entry);
+        }
+        state.moves.clear();
+        added?;
+        state.head = state.head.max(head);
+        Ok(())
+    }
+}
