@@ -17,6 +17,7 @@ use catga_core::{Condition, Fault, IndexName, StreamName};
 use catga_engine::RecordWrite;
 use parking_lot::Mutex;
 
+use super::releases::catalog::Refusal;
 use crate::base::context::NodeContext;
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
@@ -138,7 +139,7 @@ impl Indexes {
             self.read_records().await?;
         }
 
-        self.check_declarations(&index).map_err(Fault::internal)?;
+        self.check_declarations(&index).map_err(|refusal| Fault::internal(refusal.to_string()))?;
 
         let record_value = self.recorded.lock().get(&index).cloned().unwrap_or_default();
         let Some(&recorded_parts) = record_value.first() else {
@@ -168,30 +169,40 @@ impl Indexes {
         index_records.chain([last_change]).collect()
     }
 
+    /// The declared indexes whose first use would be refused.
+    pub(crate) fn refusals(&self) -> Vec<Refusal> {
+        self.declared.iter().filter_map(|index| self.check_declarations(index).err()).collect()
+    }
+
     /// Refuses an index that has no record yet and may be the result of a rename.
     ///
     /// It may be one if the journal has the record of an undeclared index of the same sort: both are unique, or both
     /// are blind. It may also be one if the program declares only other indexes, such as the former name.
-    fn check_declarations(&self, index: &Index) -> Result<(), String> {
+    fn check_declarations(&self, index: &Index) -> Result<(), Refusal> {
         let recorded = self.recorded.lock();
         if recorded.contains_key(index) {
             return Ok(());
         }
         if !self.declared.is_empty() && !self.declared.contains(index) {
-            return Err(format!(
-                "the index `{index}` is not declared. Use a declared one, or add `.index({index})` to the builder"
-            ));
+            return Err(Refusal {
+                name: index.name.clone(),
+                problem: format!("the index `{index}` is not declared"),
+                remedy: format!("use a declared one, or add `.index({index})` to the builder"),
+            });
         }
 
         let mut undeclared = recorded.keys().filter(|other| !self.declared.contains(other));
         let Some(former) = undeclared.find(|other| other.is_unique() == index.is_unique()) else {
             return Ok(());
         };
-        Err(format!(
-            "the index `{index}` is new, and the journal's `{former}` is not declared. If they are one index, restore \
-             the former. Otherwise add `.index({former})` to the builder, also if it is no longer used, and declare \
-             the new one too"
-        ))
+        Err(Refusal {
+            name: index.name.clone(),
+            problem: format!("the index `{index}` is new, and the journal's `{former}` is not declared"),
+            remedy: format!(
+                "if they are one index, restore the former. Otherwise declare both: add `.index({former})` to the \
+                 builder, also if it is no longer used"
+            ),
+        })
     }
 
     /// Reads the records of all indexes from the journal into `recorded`.

@@ -174,6 +174,48 @@ fn an_event_that_one_side_reads_and_only_the_other_records_stops_the_calls() {
 }
 
 #[test]
+fn a_hand_over_after_which_a_reader_would_miss_events_is_refused() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Closings(u64);
+    #[projection(name = "closings")]
+    impl Closings {
+        fn closed(&mut self, _event: &Closed) {
+            self.0 += 1;
+        }
+    }
+    struct Reports;
+    #[service]
+    impl Reports {
+        async fn count(&self, _query: CountClosings) -> Answer<()> {
+            Ok(())
+        }
+    }
+    #[derive(Query, Serialize, Deserialize)]
+    #[query(name = "closings.count", reply = ())]
+    struct CountClosings {}
+
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let reader = |import| {
+            orders(FLOW, import).service(|n| {
+                n.projection::<Closings>();
+                Reports
+            })
+        };
+        let lacking = import(&this.calls, "orders").events::<(Charged,)>();
+        let lacking = this.start(reader(lacking), "/data").await;
+        let why = refusal(lacking.import("payments").hand_over("/backups", &[]).await);
+        assert!(why.contains("this application reads `pay.closed`"), "{why}");
+        lacking.shutdown().await;
+
+        let whole = import(&this.calls, "orders").events::<(Charged, Closed)>();
+        let whole = this.start(reader(whole), "/data").await;
+        whole.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+    });
+}
+
+#[test]
 fn a_second_restore_of_the_hand_over_repeats_no_job() {
     // Here the sagas move, and payments stay.
     run(1, async |host| {

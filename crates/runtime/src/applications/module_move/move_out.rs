@@ -61,6 +61,7 @@ pub(crate) fn move_out<'a>(
         }
         check_members(calls).await?;
         check_other_imports(calls, link).await?;
+        check_read_events(calls, link)?;
 
         let jobs = OpenJobs::read(scheduler).await?;
         let moves = |job: &OpenJob| job.is_foreign(scheduler) || job.has_name_in(send_prefixes);
@@ -212,6 +213,24 @@ async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupErr
             return Err(refused(format!(
                 "`{}` has never answered either, so some jobs may be its own; start it, or move one module in each release",
                 other.application
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if the program reads an event of a stream that moves, and does not import that event. This application can no
+/// longer append to such a stream, so the reader would never get another one.
+fn check_read_events(calls: &Calls, link: &Link) -> Result<(), BackupError> {
+    let application = &link.application;
+    let uncopied = calls.links.uncopied_events(&calls.commands);
+    let moves = |category: &&str| calls.node.copied.source_of(category) == Some(application.as_str());
+    for event in calls.commands.releases.catalog.used_events() {
+        if uncopied.contains(&event.name) && event.categories.first().is_some_and(moves) {
+            return Err(refused(format!(
+                "this application reads `{}`, which only `{application}` would record; export and import it, or \
+                 remove its readers",
+                event.name
             )));
         }
     }

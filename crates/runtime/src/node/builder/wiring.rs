@@ -320,7 +320,9 @@ impl Wiring {
 
     /// Declares a `Unique` or a [`BlindIndex`](crate::BlindIndex); see [`Builder::index`](crate::Builder::index).
     pub fn index(&mut self, index: impl Into<IndexName>) {
-        self.indexes.push(index.into());
+        let index = index.into();
+        self.declared.indexes.insert((index.name(), index.digits()));
+        self.indexes.push(index);
     }
 
     /// True if a view already has this name.

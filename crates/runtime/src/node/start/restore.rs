@@ -9,13 +9,13 @@ use std::sync::Arc;
 use catga_core::{Fault, Offset};
 
 use super::{Starting, journal_fault};
-use crate::StartError;
 use crate::applications::module_move::{check_not_handed_over, note_former_program};
 use crate::applications::shards::identity;
 use crate::command::Commands;
 use crate::maintenance::people::{check_root_keys, erase_again};
 use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
 use crate::views::copies::Recovery;
+use crate::{Refusal, StartError, StartFault};
 
 /// What the next stage, `resume`, needs from this one.
 pub(super) struct Restored {
@@ -48,15 +48,25 @@ impl Starting {
 
         let before_erasures = self.prepare_journal(commands).await.map_err(journal_fault)?;
         if commands.releases.outdated().is_none() {
-            Box::pin(self.check_imports(commands)).await?;
+            Box::pin(self.check_indexes_and_imports(commands)).await?;
         }
         Ok(Restored { recovery, before_erasures })
     }
 
-    /// Fails if an import has a new type of event, and would miss its earlier events. This needs the lineage, since a
-    /// restored journal must make no calls.
-    async fn check_imports(&mut self, commands: &Commands) -> Result<(), StartError> {
-        let faults = self.assembly.applications.check_at_start(&commands.node).await;
+    /// Fails if a new index may be a renamed one, or if an import would miss the earlier events of a new type. This
+    /// needs the lineage, since a restored journal must make no calls.
+    async fn check_indexes_and_imports(&mut self, commands: &Commands) -> Result<(), StartError> {
+        let mut faults = Vec::new();
+        // A rollback must start, and so must the first release with a catalog. Both refuse the use of the index.
+        let catalog = &commands.releases.catalog;
+        let has_catalog = !catalog.current().await.map_err(journal_fault)?.releases.is_empty();
+        if has_catalog && !catalog.is_rollback() {
+            let refusals = commands.indexes.refusals().into_iter();
+            faults.extend(refusals.map(|Refusal { problem, remedy, .. }| StartFault::Release { problem, remedy }));
+        }
+        if !commands.pauses.is_held() {
+            faults.extend(self.assembly.applications.check_at_start(&commands.node).await);
+        }
         if faults.is_empty() { Ok(()) } else { Err(StartError::new(faults)) }
     }
 

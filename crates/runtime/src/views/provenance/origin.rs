@@ -10,6 +10,7 @@ use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
 
 use super::{Doubt, Proof, Provenance};
+use crate::StoredCatalog;
 use crate::history::search::find_event;
 
 /// The maximum number of events in one read from the journal.
@@ -24,6 +25,12 @@ pub(crate) enum Origin {
     OtherJournal,
     /// From other code, which may or may not make the same state.
     OtherCode(Doubt),
+}
+
+/// False if the journal has never had an event with one of `names`.
+async fn may_have_recorded(journal: &dyn Journal, names: &[&str]) -> bool {
+    let Ok(catalog) = StoredCatalog::read(journal).await else { return true };
+    catalog.releases.is_empty() || catalog.entries.iter().any(|entry| names.contains(&&*entry.name))
 }
 
 impl Provenance {
@@ -60,10 +67,11 @@ impl Provenance {
             // lack more of those hashes than it has removed folds.
             //
             // Second, the search does not see forgotten events, and one of them may have had a changed name. A
-            // compaction removes their names, so such an event may be of any type.
+            // compaction removes their names, so only the journal's catalog can rule that out.
             Ok(None) => {
                 self.count_missing_folds(proof) > removed_folds
                     || (self.needs_forgotten
+                        && may_have_recorded(journal, &changed_names).await
                         && self.forgotten.any(journal, passed, &has_changed_name).await
                             != Ok(false))
             }

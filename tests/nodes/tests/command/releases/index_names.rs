@@ -103,6 +103,13 @@ async fn registered() -> tempfile::TempDir {
     dir
 }
 
+/// Asserts that the node does not start, and asks for the declaration of `former`.
+async fn assert_start_refused(builder: Builder, dir: &Path, former: &str) {
+    let data = DataDir::new(dir.join("data")).segment_bytes(4096);
+    let why = builder.name("golden").data_dir(data).start().await.expect_err("it is refused");
+    assert!(why.to_string().contains(&format!("`.index({former})`")), "{why}");
+}
+
 /// Asserts that the node refuses a claim, and asks for the declaration of `former`.
 async fn assert_refuses(node: &Node, former: &str) {
     let remedy = format!("`.index({former})`");
@@ -115,9 +122,7 @@ async fn assert_refuses(node: &Node, former: &str) {
 #[tokio::test]
 async fn a_renamed_unique_gives_no_value_twice_and_its_former_name_repairs_it() {
     let dir = registered().await;
-    let node = start(release(RENAMED, HASHES), dir.path()).await;
-    assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
-    node.shutdown().await;
+    assert_start_refused(release(RENAMED, HASHES), dir.path(), r#"Unique::new("user/e-mail")"#).await;
 
     let node = start(release(EMAILS, HASHES), dir.path()).await;
     assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
@@ -125,13 +130,11 @@ async fn a_renamed_unique_gives_no_value_twice_and_its_former_name_repairs_it() 
 }
 
 #[tokio::test]
-async fn a_blind_index_with_another_name_or_other_digits_neither_hashes_nor_finds() {
+async fn a_blind_index_with_another_name_or_other_digits_is_refused() {
     let dir = registered().await;
     for changed in [BlindIndex::new("mail").digits(16), HASHES.digits(15), HASHES.digits(32)] {
-        let node = start(release(EMAILS, changed), dir.path()).await;
-        assert_refuses(&node, r#"BlindIndex::new("user/e-mail").digits(16)"#).await;
-        assert!(changed.find(&node.people(), "ann@example.com").await.is_err());
-        node.shutdown().await;
+        let former = r#"BlindIndex::new("user/e-mail").digits(16)"#;
+        assert_start_refused(release(EMAILS, changed), dir.path(), former).await;
     }
 }
 
@@ -181,7 +184,7 @@ async fn an_undeclared_index_beside_declared_ones_is_refused_and_leaves_no_recor
 }
 
 #[test]
-fn no_leader_gives_a_value_twice_during_the_rollout_of_a_rename() {
+fn the_rollout_of_a_rename_ends_at_its_first_node() {
     for is_balanced in [false, true] {
         run(1, async |host| {
             let cluster = TestCluster::on_raft(&host, 1, 3);
@@ -189,16 +192,14 @@ fn no_leader_gives_a_value_twice_during_the_rollout_of_a_rename() {
                 true => release(unique, HASHES).balanced(),
                 false => release(unique, HASHES),
             };
-            let mut nodes = cluster.start_all(|_| builder(EMAILS)).await;
+            let nodes = cluster.start_all(|_| builder(EMAILS)).await;
             let claim = |user: u64| nodes[user as usize % 3].send(Register(user)).into_future();
             assert_eq!(join_all((10..40).map(claim)).await.iter().flatten().count(), 1);
-            for number in 0..3 {
-                cluster.restart(&mut nodes, number, builder(RENAMED), cluster.config(number)).await;
-                assert!(nodes[number].send(Register(2)).await.is_err());
-            }
-            for node in &nodes {
-                assert_refuses(node, r#"Unique::new("user/e-mail")"#).await;
-            }
+            nodes[2].shutdown().await;
+            cluster.power_cycle(2).await;
+            let why = cluster.try_start(2, builder(RENAMED)).await.expect_err("it is refused");
+            assert!(why.to_string().contains(r#"`.index(Unique::new("user/e-mail"))`"#), "{why}");
+            assert_eq!(nodes[0].send(Register(2)).await, Err(Taken.into()));
         });
     }
 }
@@ -242,8 +243,8 @@ async fn a_subscriber_records_the_index_that_it_uses() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     node.shutdown().await;
-    let node = start(release(EMAILS, HASHES.digits(4)), dir.path()).await;
-    assert_refuses(&node, r#"BlindIndex::new("user/e-mail").digits(16)"#).await;
+    let former = r#"BlindIndex::new("user/e-mail").digits(16)"#;
+    assert_start_refused(release(EMAILS, HASHES.digits(4)), dir.path(), former).await;
 }
 
 /// `GOLDEN_INDEX_NAMES=DIR` writes such a directory.
@@ -265,8 +266,8 @@ async fn stored_names_outlast_a_restore() {
     assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
     node.shutdown().await;
 
-    let node = start(release(EMAILS, HASHES.digits(4)), dir).await;
-    assert_refuses(&node, r#"BlindIndex::new("user/e-mail").digits(16)"#).await;
+    let former = r#"BlindIndex::new("user/e-mail").digits(16)"#;
+    assert_start_refused(release(EMAILS, HASHES.digits(4)), dir, former).await;
 }
 
 /// `GOLDEN_INDEX_PARTS=DIR` writes such a directory.

@@ -70,6 +70,47 @@ fn a_compaction_of_events_that_a_view_does_not_fold_is_no_finding() {
     });
 }
 
+/// [`Opened`] with a fold for an event that the journal has never had.
+#[derive(Default, Serialize, Deserialize)]
+struct OpenedOrLost(u64);
+
+#[projection(name = "opened")]
+impl OpenedOrLost {
+    fn carried(&mut self, _event: &Carried) {
+        self.0 += 1;
+    }
+
+    fn lost(&mut self, _event: &Lost) {
+        self.0 += 100;
+    }
+}
+
+#[test]
+fn a_fold_for_a_new_event_comes_and_goes_although_a_compaction_has_removed_names() {
+    fn with<P: Projection>(host: &Arc<catga_testkit::VirtualHost>) -> Builder {
+        let builder = Catga::builder().host(host.clone()).limits(compacting_often());
+        builder.service(|n| {
+            n.projection::<P>();
+            Ledger::default()
+        })
+    }
+    run(1, async |host| {
+        let node = with::<Opened>(&host).data_dir(small_segments()).start().await.expect("it starts");
+        let forgetting = [Create, Fill(100), Fill(100), Fill(100), BeginAgain];
+        change(&node, 1, &forgetting).await.expect("changed");
+        change(&node, 2, &[Create, Fill(100), Fill(100)]).await.expect("filled");
+        host.sleep(10 * MINUTE).await;
+        assert!(has_compacted_segment(&host));
+        node.shutdown().await;
+        for release in [with::<OpenedOrLost>(&host), with::<Opened>(&host)] {
+            host.power_cut().await;
+            let node = release.data_dir(small_segments()).start().await.expect("it starts");
+            assert_eq!(findings(&node), [""; 0]);
+            node.shutdown().await;
+        }
+    });
+}
+
 /// SQLite, which cannot be written while the flag is set.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Database(pub(super) Arc<AtomicBool>);

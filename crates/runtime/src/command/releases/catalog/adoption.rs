@@ -146,6 +146,7 @@ impl JournalCatalog {
             }
             after = page.upto;
         }
-        Ok(after >= end)
+        // A read model may still have what it has folded of forgotten events.
+        Ok(after >= end && self.journal.forgotten_upto() == Offset::ZERO)
     }
 }

@@ -24,6 +24,8 @@ pub(crate) struct Declared {
     named: UsedTypes,
     pub(crate) retired_events: BTreeSet<&'static str>,
     pub(crate) retired_aggregates: BTreeSet<&'static str>,
+    /// The name of each unique or blind index, with the digits of a blind one.
+    pub(crate) indexes: BTreeSet<(&'static str, Option<usize>)>,
     /// If set, only the linked types in this Rust module belong to the program.
     pub(crate) module: Option<&'static str>,
     /// The types that cannot be stored beside the others, or not at all.
@@ -139,7 +141,8 @@ impl Declared {
             *event = linked.completed(*event);
         }
         let named_events: BTreeSet<u32> = named.events.iter().flat_map(names_of).collect();
-        let named_hashes: BTreeSet<u64> = named.events.iter().map(hash_of_event).collect();
+        let mut named_hashes: BTreeSet<u64> = named.events.iter().map(hash_of_event).collect();
+        named_hashes.extend(self.indexes.iter().map(hash_of));
         let answer_hashes: Vec<u64> = answers.values().map(hash_of_answers).collect();
         let retired = (&self.retired_events, &self.retired_aggregates);
         let id = hash_of(&(&parts, &linked.hashes, named_hashes, answer_hashes, retired));

@@ -27,6 +27,11 @@ impl JournalCatalog {
         Ok(())
     }
 
+    /// The event types that the builder names, or that the node has used.
+    pub(crate) fn used_events(&self) -> Vec<EventShape> {
+        self.state.lock().used.events.clone()
+    }
+
     /// The current names of the event types that the builder names, or that the node has used.
     pub(crate) fn used_names(&self) -> Vec<&'static str> {
         self.state.lock().used.events.iter().map(|event| event.name).collect()
