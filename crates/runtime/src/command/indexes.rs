@@ -197,7 +197,9 @@ impl Indexes {
         };
         Err(Refusal {
             name: index.name.clone(),
-            problem: format!("the index `{index}` is new, and the journal's `{former}` is not declared"),
+            problem: format!(
+                "the index `{index}` is new, and the journal's `{former}` is not declared"
+            ),
             remedy: format!(
                 "if they are one index, restore the former. Otherwise declare both: add `.index({former})` to the \
                  builder, also if it is no longer used"

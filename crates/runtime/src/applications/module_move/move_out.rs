@@ -224,7 +224,8 @@ async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupErr
 fn check_read_events(calls: &Calls, link: &Link) -> Result<(), BackupError> {
     let application = &link.application;
     let uncopied = calls.links.uncopied_events(&calls.commands);
-    let moves = |category: &&str| calls.node.copied.source_of(category) == Some(application.as_str());
+    let moves =
+        |category: &&str| calls.node.copied.source_of(category) == Some(application.as_str());
     for event in calls.commands.releases.catalog.used_events() {
         if uncopied.contains(&event.name) && event.categories.first().is_some_and(moves) {
             return Err(refused(format!(

@@ -62,7 +62,10 @@ impl Starting {
         let has_catalog = !catalog.current().await.map_err(journal_fault)?.releases.is_empty();
         if has_catalog && !catalog.is_rollback() {
             let refusals = commands.indexes.refusals().into_iter();
-            faults.extend(refusals.map(|Refusal { problem, remedy, .. }| StartFault::Release { problem, remedy }));
+            faults.extend(
+                refusals
+                    .map(|Refusal { problem, remedy, .. }| StartFault::Release { problem, remedy }),
+            );
         }
         if !commands.pauses.is_held() {
             faults.extend(self.assembly.applications.check_at_start(&commands.node).await);

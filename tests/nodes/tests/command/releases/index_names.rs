@@ -122,7 +122,8 @@ async fn assert_refuses(node: &Node, former: &str) {
 #[tokio::test]
 async fn a_renamed_unique_gives_no_value_twice_and_its_former_name_repairs_it() {
     let dir = registered().await;
-    assert_start_refused(release(RENAMED, HASHES), dir.path(), r#"Unique::new("user/e-mail")"#).await;
+    assert_start_refused(release(RENAMED, HASHES), dir.path(), r#"Unique::new("user/e-mail")"#)
+        .await;
 
     let node = start(release(EMAILS, HASHES), dir.path()).await;
     assert_eq!(node.send(Register(2)).await, Err(Taken.into()));

@@ -95,7 +95,8 @@ fn a_fold_for_a_new_event_comes_and_goes_although_a_compaction_has_removed_names
         })
     }
     run(1, async |host| {
-        let node = with::<Opened>(&host).data_dir(small_segments()).start().await.expect("it starts");
+        let node =
+            with::<Opened>(&host).data_dir(small_segments()).start().await.expect("it starts");
         let forgetting = [Create, Fill(100), Fill(100), Fill(100), BeginAgain];
         change(&node, 1, &forgetting).await.expect("changed");
         change(&node, 2, &[Create, Fill(100), Fill(100)]).await.expect("filled");
