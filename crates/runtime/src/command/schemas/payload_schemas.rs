@@ -101,7 +101,8 @@ impl PayloadSchemas {
             return None;
         }
         let if_past = |later: u32| (self.has_past)(later).then_some(later);
-        next_past(version, self.version, if_past).filter(|next| self.read(Some(*next), payload).is_ok())
+        next_past(version, self.version, if_past)
+            .filter(|next| self.read(Some(*next), payload).is_ok())
     }
 
     /// Upcasts a payload whose version is unknown, by trying the `past` schemas and the current one.
