@@ -124,6 +124,12 @@ impl JournalCatalog {
         Ok(self.declarations.refusals(&stored).into_iter().map(Refusal::into_start_fault).collect())
     }
 
+    /// True if the journal has a catalog, and this release has never run on it.
+    pub(crate) async fn is_new_release(&self) -> Result<bool, Fault> {
+        let stored = self.current().await?;
+        Ok(!stored.releases.is_empty() && !stored.knows(&self.declarations.release))
+    }
+
     /// The catalog, as far as this node has applied the journal.
     pub(crate) async fn current(&self) -> Result<Arc<StoredCatalog>, Fault> {
         self.refresh().await?;

@@ -58,9 +58,7 @@ impl Starting {
     async fn check_indexes_and_imports(&mut self, commands: &Commands) -> Result<(), StartError> {
         let mut faults = Vec::new();
         // A rollback must start, and so must the first release with a catalog. Both refuse the use of the index.
-        let catalog = &commands.releases.catalog;
-        let has_catalog = !catalog.current().await.map_err(journal_fault)?.releases.is_empty();
-        if has_catalog && !catalog.is_rollback() {
+        if commands.releases.catalog.is_new_release().await.map_err(journal_fault)? {
             let refusals = commands.indexes.refusals().into_iter();
             faults.extend(
                 refusals
