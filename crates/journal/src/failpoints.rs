@@ -199,6 +199,8 @@ failpoints! {
     FailureEventApart = "failure-event-apart",
     /// A tenant may use the stream of another.
     OwnerUnchecked = "owner-unchecked",
+    /// A release reads an event although it drops one of its values.
+    EventReadInPart = "event-read-in-part",
 }
 
 impl Failpoint {

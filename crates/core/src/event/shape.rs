@@ -41,7 +41,6 @@ pub struct EventShape {
     /// True if it has a past schema with this name and version.
     pub has_past: fn(&str, u32) -> bool,
     pub key_fields: fn() -> Vec<(&'static str, KeyKind)>,
-    pub tag_fields: fn() -> Vec<(&'static str, KeyKind)>,
     /// Where it would record an event of its name; none if it does not decode it.
     pub place_of: fn(&RecordedEvent) -> Option<Place>,
     /// The category and the Rust type of its stream, if an aggregate folds it.
@@ -63,7 +62,6 @@ impl EventShape {
             past: E::PAST_SCHEMAS,
             has_past: |name, version| E::past(name, version).is_some(),
             key_fields: E::key_fields,
-            tag_fields: E::tag_fields,
             place_of: |event| {
                 if !event.has_name_of::<E>() {
                     return None;

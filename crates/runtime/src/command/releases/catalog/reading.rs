@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use catga_core::{DifferenceKind, EventShape, Fault, FaultCode, Outcome, RecordedEvent};
 use catga_journal::RecordedOutcome;
+use catga_journal::failpoints::Failpoint;
 use futures_util::FutureExt;
 
 use super::comparison::has_name;
@@ -159,7 +160,7 @@ fn is_misfit(event: &EventShape, entry: &StoredEntry) -> bool {
 
 fn dropped_value(reader: &EventShape, event: &RecordedEvent) -> Option<Fault> {
     let schema = reader.schema_for(&event.name, event.schema)?;
-    if !event.is_in(reader.categories) {
+    if !event.is_in(reader.categories) || Failpoint::EventReadInPart.is_active() {
         return None;
     }
     let path = schema.unread(&event.payload)?;
