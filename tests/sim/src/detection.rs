@@ -149,7 +149,9 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         Failpoint::ForgetsBeforeSubscribers => "events are forgotten before a subscriber has them",
         Failpoint::IndexKeepsFormerEntries => "an index keeps the entries of former values",
         Failpoint::OwnerUnchecked => "a tenant may use the stream of another",
-        Failpoint::EventReadInPart => "a release reads an event although it drops one of its values",
+        Failpoint::EventReadInPart => {
+            "a release reads an event although it drops one of its values"
+        }
         Failpoint::FailureEventApart => {
             "the failure event of a send is recorded in a second effect, after its dead letter"
         }
