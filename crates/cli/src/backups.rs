@@ -78,12 +78,12 @@ pub(crate) fn list(dir: &Path, output: Output) -> Done {
 }
 
 /// Creates the data directory `into` of a new node from a backup, and prints how to start the node. `to` names the
-/// kind of servers that store the restored journal.
+/// kind of servers that store the restored journal, and `replace` the journal that may end there.
 pub(crate) async fn restore(
     program: &Program,
     (from, which): (&Path, Which),
     (into, name): (&Path, &str),
-    to: Option<&str>,
+    (to, replace): (Option<&str>, Option<u64>),
     output: Output,
 ) -> Done {
     let from = match output.format {
@@ -93,7 +93,10 @@ pub(crate) async fn restore(
     };
     let restored = match to {
         Some(kind) => {
-            let servers = Servers::of_kind(&kind.to_lowercase(), &crate::config::variables())?;
+            let mut servers = Servers::of_kind(&kind.to_lowercase(), &crate::config::variables())?;
+            if let Some(journal) = replace {
+                servers = servers.replace_journal(journal);
+            }
             tools::restore_backup_to(servers, from, which, into, name).await?
         }
         None => tools::restore_backup(from, which, into, name).await?,
@@ -116,14 +119,14 @@ pub(crate) async fn restore(
              a member, such as node1: otherwise restore again with such a name.\n\
              A program without `.config(…)` takes no DATA_DIR: move the directory to its `.data_dir(…)` instead.\n\
              Erase again the people who were erased while no node could write to the backups.\n\
-             With BACKUP_EVERY, run `backup` once if this node replaces the original: the schedule waits for that.\n\
+             With BACKUP_DIR, `resume` lets this journal replace its original, whose nodes then stop.\n\
              Its sagas, sends and schedules are held until you run `{} resume`.",
             into.display(),
             backup.number,
             backup.at,
             restored.position,
             lacking_note(&json["backup"]),
-            notes(restored.erased_people.len(), &restored.other_journal_backups, into),
+            notes(restored.erased_people.len(), &restored.other_journal_backups),
             to.map(|kind| format!("Journal__In={} ", quoted(&store_of(kind)))).unwrap_or_default(),
             quoted(name),
             quoted(&into.display().to_string()),
@@ -134,8 +137,14 @@ pub(crate) async fn restore(
     })
 }
 
-/// The lines about the `erased` people and the backups of `other` journals, for a restore into `into`.
-fn notes(erased: usize, other: &[u64], into: &Path) -> String {
+/// Parses the id of a journal, which is the first part of its positions.
+pub(crate) fn journal_id(text: &str) -> Result<u64, String> {
+    let why = "it must be the id of a journal, as `restore` prints it without this option";
+    u64::from_str_radix(text.trim(), 16).map_err(|_| why.to_owned())
+}
+
+/// The lines about the `erased` people and the backups of `other` journals.
+fn notes(erased: usize, other: &[u64]) -> String {
     let mut lines = Vec::new();
     if erased > 0 {
         let people = if erased == 1 { "person" } else { "people" };
@@ -156,13 +165,6 @@ fn notes(erased: usize, other: &[u64], into: &Path) -> String {
              empty, select one of those with `--which`.\n",
             numbers.join(", ")
         ));
-        if erased > 0 {
-            lines.push(format!(
-                "The list includes the people erased in that journal. If it is unrelated or a copy, delete {} \
-                 before the start, and erase this journal's people again yourself.\n",
-                into.join("erased-people").display()
-            ));
-        }
     }
     lines.concat()
 }
@@ -215,16 +217,12 @@ mod tests {
 
     #[test]
     fn restore_reports_erasures_and_other_journals() {
-        let into = Path::new("new");
-        assert_eq!(notes(0, &[], into), "");
-        let own = notes(1, &[], into);
+        assert_eq!(notes(0, &[]), "");
+        let own = notes(1, &[]);
         assert!(own.contains("erases 1 person ") && !own.contains("WARNING"), "{own}");
-        let many = notes(0, &Vec::from_iter(1..=1440), into);
+        let many = notes(0, &Vec::from_iter(1..=1440));
         assert!(many.contains("4, 5, …, 1436, "), "{many}");
-        let mixed = notes(2, &[3, 4], into);
-        assert!(
-            mixed.contains("another journal: 3, 4.") && mixed.contains("erased-people"),
-            "{mixed}"
-        );
+        let mixed = notes(2, &[3, 4]);
+        assert!(mixed.contains("another journal: 3, 4."), "{mixed}");
     }
 }

@@ -264,10 +264,14 @@ enum Operation {
         #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "which")]
         before: Option<Timestamp>,
         /// Restore the journal to the servers that the nodes' variables name, such as Nats__Url or
-        /// Postgres__Connection, and Catga__App. This ends the current journal on those servers and stops its nodes.
+        /// Postgres__Connection, and Catga__App. This ends the current journal on those servers.
         /// With `nats`, Journal__In chooses the store, such as redis or mongodb.
         #[arg(long, value_parser = ["nats", "postgres"], ignore_case = true)]
         to: Option<String>,
+        /// End this journal on the servers, although it runs or has commands that the backup lacks. Its nodes stop. The
+        /// refusal without this option names the journal.
+        #[arg(long, value_name = "JOURNAL", requires = "to", value_parser = crate::backups::journal_id)]
+        replace: Option<u64>,
         /// The format of the result.
         #[command(flatten)]
         output: Output,

@@ -7,7 +7,6 @@
 //! | module | owns |
 //! |---|---|
 //! | `membership` | the start of a [`Member`], and who belongs to the cluster |
-//! | `founding` | the [`FoundingGate`], which a node asks before it founds a journal |
 //! | `raft` | the running log: appends, reads, elections and quorum |
 //! | `storage` | the [`DataDir`] and the files of the log |
 //! | `snapshots` | the stored snapshots, and their transfer |
@@ -16,7 +15,6 @@
 //!
 //! The connections between nodes are in [`catga_transport`], and are re-exported here.
 
-mod founding;
 mod membership;
 mod raft;
 mod single_node;
@@ -24,6 +22,7 @@ mod snapshots;
 mod storage;
 mod wire;
 
+pub use catga_journal::FoundingGate;
 #[doc(hidden)]
 pub use catga_transport::rejection_marks;
 pub use catga_transport::{
@@ -34,7 +33,6 @@ pub use catga_transport::{
 pub use catga_transport::{
     Certificate, Credentials, Tls, TlsError, certificate_name, certificates_in, read_pem,
 };
-pub use founding::FoundingGate;
 pub use membership::bootstrap::{BootstrapError, FirstMember, InitialMembership};
 pub use membership::member::{Member, MemberOptions};
 pub use raft::config::{LogId, Membership, TypeConfig, Vote};

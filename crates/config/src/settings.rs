@@ -166,6 +166,6 @@ sections! {
         dir: PathBuf = location().variable("BACKUP_DIR"), "Where backups go";
         every: Duration = positive_time().variable("BACKUP_EVERY"), "How often the leader makes a backup";
         keep: NonZeroUsize = number_or_age().variable("BACKUP_KEEP"), "How many backups are kept, or for how long, such as `30d`";
-        found_anyway: bool = switch().variable("BACKUP_FOUND_ANYWAY").default("false"), "Whether nodes without data begin an empty journal although backups exist";
+        found_anyway: bool = switch().variable("BACKUP_FOUND_ANYWAY").default("false"), "Whether a journal serves although it does not continue the backups; counts for one start";
     }
 }

@@ -27,6 +27,7 @@ pub use port::entry_times::EntryTimes;
 pub use port::event_scan::EventScan;
 pub use port::fill_level::FillLevel;
 pub use port::filter::Filter;
+pub use port::founding::FoundingGate;
 pub use port::guarantees::{Guarantees, Survives};
 pub use port::journal::Journal;
 pub use port::kept_from::KeptFrom;
@@ -53,8 +54,9 @@ pub use replica::{
 };
 pub use storage::archived_segments::ArchivedSegments;
 pub use storage::checkpoint::{
-    Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ParseWhichError,
-    RebuildGap, RestorePoint, Which, WholeBackup, dump_history, verify_history,
+    Ancestry, Backup, BackupError, Backups, DumpedEffect, ErasedPeople, FileReport, ListedErasures,
+    ParseWhichError, RebuildGap, Replacement, RestorePoint, Survey, Which, WholeBackup,
+    dump_history, verify_history,
 };
 #[doc(hidden)]
 pub use storage::index::store;

@@ -9,6 +9,7 @@ pub(crate) mod entry_times;
 pub(crate) mod event_scan;
 pub(crate) mod fill_level;
 pub(crate) mod filter;
+pub(crate) mod founding;
 pub(crate) mod guarantees;
 pub(crate) mod journal;
 pub(crate) mod kept_from;

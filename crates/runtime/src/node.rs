@@ -369,11 +369,11 @@ impl Node {
     /// # Cancel safety
     /// Dropping the future loses nothing.
     pub async fn failed(&self) -> Fault {
-        // A node is superseded when another process takes its name.
+        // A node is superseded when another process takes its name, or its backups have left its journal behind.
         let superseded = pin!(self.0.commands.ids.superseded.wait());
-        match select(self.0.context.journal.failed(), superseded).await {
-            Either::Left((fault, _)) => fault,
-            Either::Right((fault, _)) => fault.clone(),
+        match select(superseded, self.0.context.journal.failed()).await {
+            Either::Left((fault, _)) => fault.clone(),
+            Either::Right((fault, _)) => fault,
         }
     }
 

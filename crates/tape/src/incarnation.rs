@@ -19,7 +19,7 @@ const RETRY: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_se
 const END_SEARCH: u64 = 512;
 
 /// The timeout for reading a record that is known to exist.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The store calls of a start or a restore. Each is retried for [`Options::start_wait`] while the store is
 /// unavailable.

@@ -53,6 +53,7 @@ mod watched;
 
 // Starts and restores.
 mod data_dir;
+mod former_journal;
 mod incarnation;
 mod open;
 mod options;
@@ -65,6 +66,7 @@ pub mod conformance;
 pub mod simulated;
 
 pub use data_dir::{DataDir, Inspection};
+pub use former_journal::FormerJournal;
 pub use incarnation::has_journal;
 pub use log::TapeLog;
 pub use open::{TapeNode, open};

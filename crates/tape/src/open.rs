@@ -4,7 +4,7 @@
 //! 2. It reads the genesis record from the pointer, since a cut may remove it from the tape.
 //! 3. If there is no pointer, it sets one that is marked incomplete. Any node then creates the tape and completes the
 //!    pointer. So concurrent starts leave one tape, and a tape that is missing later is known to be lost. A node
-//!    creates no journal if its directory or a peer has one.
+//!    creates no journal if its directory or a peer has one, nor without the permission of its founding gate.
 //! 4. It verifies its checkpoint's bookmark. A bookmark is durable before its checkpoint begins.
 //! 5. It verifies its applied point. That place is synced before a view is. If the store may lose records in a
 //!    failover, it is also synced before each write of a cursor or a table.
@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use catga_core::Fault;
 use catga_engine::MAX_ENTRY_BYTES;
-use catga_host::{BoxFuture, Host};
+use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Journal, Replica};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, maybe_done};
 
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::incarnation::Setup;
@@ -224,6 +224,8 @@ async fn find_genesis(
     let known =
         dir.and_then(|dir| Some((dir.path().display(), dir.identity.as_ref()?.incarnation)));
     let running = others.iter().find(|(_, status)| status.incarnation.is_some());
+    let gate = setup.options.founding_gate.as_ref();
+    let mut permission = gate.map(|gate| maybe_done(gate.permission()));
     loop {
         let (revision, pointer) = setup.pointer().await?;
         let pointer = match (pointer, &known, running) {
@@ -259,7 +261,16 @@ async fn find_genesis(
                     other.name
                 )));
             }
-            (None, None, None) => PointerValue { genesis: setup.new_genesis(), has_tape: false },
+            (None, None, None) => {
+                // The pointer is read again meanwhile, since the server's data may come back, or a restore may set it.
+                let interval = setup.options.timing.check_interval;
+                if let Some(permission) = &mut permission
+                    && timeout(setup.host, interval, permission).await.is_err()
+                {
+                    continue;
+                }
+                PointerValue { genesis: setup.new_genesis(), has_tape: false }
+            }
         };
         setup.swap(revision, &pointer).await?;
     }

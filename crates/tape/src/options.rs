@@ -1,9 +1,10 @@
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use catga_core::NodeName;
-use catga_journal::{Backups, CheckpointPace, LogLimits, ReplicaOptions};
+use catga_journal::{Backups, CheckpointPace, FoundingGate, LogLimits, ReplicaOptions};
 
 /// The options of a node whose log is on a tape.
 #[derive(Clone, Debug)]
@@ -40,6 +41,8 @@ pub struct Options {
     /// In a bucket, these count as a second disk, so a single node cuts the tape. A node with an empty data directory
     /// starts from them, if neither the tape nor a peer has the whole history.
     pub backups: Option<Backups>,
+    /// The node asks it before it creates a journal, and waits for its permission without a timeout.
+    pub founding_gate: Option<Arc<dyn FoundingGate>>,
     /// The size of a history segment, for simulations. It applies only to a new or a restored journal.
     #[doc(hidden)]
     pub history_segment_bytes: Option<u64>,
@@ -99,6 +102,7 @@ impl Options {
             cuts_tape: false,
             keeps_checkpoint_in_store: false,
             backups: None,
+            founding_gate: None,
             history_segment_bytes: None,
         }
     }

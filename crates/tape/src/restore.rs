@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use crate::format::genesis::{Genesis, PointerValue};
 use crate::format::record::{Header, Record, RecordKind};
 use crate::incarnation::Setup;
-use crate::{DataDir, Options, Store, StoreError, WriteError};
+use crate::{DataDir, FormerJournal, Options, Store, StoreError, WriteError};
 
 /// The number of places at which an end record is attempted at once, since a leader may win the first ones.
 const END_PLACES: u64 = 8;
@@ -23,9 +23,9 @@ const END_PLACES: u64 = 8;
 /// node first. The others start with empty data directories and fetch the state from it.
 ///
 /// # Errors
-/// When the options name no data directory, it has data, the backup has changed, or the store is
-/// unavailable for [`Options::start_wait`]. No node starts on the directory then, and the next
-/// restore replaces its files.
+/// When the store has a journal that runs or is ahead of the backup, unless `former` names it. Also when the options
+/// name no data directory, it has data, the backup has changed, or the store is unavailable for
+/// [`Options::start_wait`]. No node starts on the directory then, and the next restore replaces its files.
 ///
 /// # Cancel safety
 /// As after an error. The former incarnation may have ended.
@@ -34,12 +34,13 @@ pub fn restore<'a>(
     store: &'a dyn Store,
     backup: &'a WholeBackup,
     options: &'a Options,
+    former: &'a FormerJournal,
 ) -> BoxFuture<'a, Result<u64, Fault>> {
     Box::pin(async move {
         let setup = Setup { host: &**host, store, options };
         let dir = DataDir::open_for_restore(&**host, path_of(options)?).await?;
         // Before anything is written, so that a wrong address leaves the directory as it is.
-        setup.pointer().await?;
+        Box::pin(former.check(setup, backup)).await?;
         let mut genesis = setup.new_genesis();
         dir.save_identity(options, &genesis, true).await?;
         let files = dir.files();
@@ -55,6 +56,8 @@ pub fn restore<'a>(
         let state = backup.restore(&files, &dir.disk(options).dir, genesis.incarnation).await;
         genesis.origin = state.map_err(backup_fault)?.upto;
         backup.restore_views(&*files, dir.path()).await.map_err(backup_fault)?;
+        // Again, since the copy may have taken hours.
+        Box::pin(former.check(setup, backup)).await?;
         Box::pin(switch_to(setup, &genesis)).await?;
         dir.save_identity(options, &genesis, false).await?;
         Ok(genesis.incarnation)

@@ -38,6 +38,7 @@ fn program(dir: &Path) -> Command {
     let file = "node.data_dir = 'elsewhere'\nmodules.payments.card_limit_cents = 7\n[http]\nport = 0\n\
                 admin_token_file = 'token'\ngrace = '1ms'\ncors_origins = ['https://shop.example']\n\
                 connections_max = 77\n[backup]\ndir = 'copies'";
+    std::fs::create_dir_all(dir.join("copies")).expect("created");
     std::fs::write(dir.join("catga.toml"), file).expect("written");
     std::fs::write(dir.join("token"), format!("{TOKEN}\n")).expect("written");
     let mut command = Command::new(env!("CARGO_BIN_EXE_modular"));

@@ -83,6 +83,7 @@ fn the_cents_add_up_after_kills() {
 #[tokio::test]
 async fn one_flag_runs_shards_that_keep_their_backups_and_their_number() {
     let dir = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(dir.path().join("all")).expect("created");
     let running =
         Running::start(dir.path(), &format!("BACKUP_DIR=all SHARDS__OTHER_SECRET={SECRET}"));
     running.check_a_transfer().await;

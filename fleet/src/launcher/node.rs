@@ -68,7 +68,6 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
     if options.with_parent {
         end_with_parent()?;
     }
-    settings.make_backup_dir()?;
     // A signal must stop the node also during the setup and while it waits for its peers, which may take minutes.
     let mut signals = StopSignals::listen()?;
     let (builder, routes) = tokio::select! {

@@ -88,13 +88,6 @@ impl Settings {
     pub(super) fn local_backup_dir(&self) -> Option<&Path> {
         self.backups.as_ref().map(Backups::dir).filter(|dir| !Backups::is_url(dir))
     }
-
-    /// Creates the directory for backups if it is missing.
-    pub(super) fn make_backup_dir(&self) -> Result<(), String> {
-        let Some(dir) = self.local_backup_dir() else { return Ok(()) };
-        catga::host::Disk::create_private_dir(dir)
-            .map_err(|error| backup_dir_error(dir, &error.to_string()))
-    }
 }
 
 /// Fails if `config` has a setting that the program refuses, such as the id of another cluster.

@@ -20,7 +20,9 @@ struct Machine(TempDir);
 
 impl Machine {
     fn new() -> Self {
-        Self(tempfile::tempdir().expect("a directory"))
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::create_dir(dir.path().join("backups")).expect("created");
+        Self(dir)
     }
 
     fn path(&self, name: &str) -> String {

@@ -81,6 +81,8 @@ impl Cluster {
             Err(why) => Interconnect::Proxies(Proxies::start(&addresses)?, why),
         };
         let program = plan.former.as_ref().unwrap_or(&plan.program);
+        std::fs::create_dir_all(backup_dir(&plan.dir))
+            .context("create the directory of the backups")?;
         let all = ServerOptions::cluster_of(plan.nodes, program, &plan.dir);
         let options = all.into_iter().enumerate().map(|(number, options)| {
             let options = options

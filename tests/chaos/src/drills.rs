@@ -9,6 +9,7 @@ mod empty_start;
 mod production;
 mod rehearsal;
 mod report;
+mod snapshot;
 mod survivor;
 mod tool;
 
@@ -37,6 +38,8 @@ pub enum Drill {
     Survivor,
     /// All disks are lost, and the nodes start again before a restore
     EmptyStart,
+    /// All volumes are put back from snapshots that are older than the backups
+    Snapshot,
     /// A rehearsal makes backups in the bucket of production, which is then lost
     Rehearsal,
     /// A service's own PostgreSQL is restored while its replicas run
@@ -60,6 +63,7 @@ impl Drill {
         let ended = match self {
             Self::Survivor => Box::pin(survivor::run(program, dir)).await,
             Self::EmptyStart => Box::pin(empty_start::run(program, dir)).await,
+            Self::Snapshot => Box::pin(snapshot::run(program, dir)).await,
             Self::Rehearsal => Box::pin(rehearsal::run(program, dir)).await,
             Self::Database => {
                 let example = program.with_file_name("own-database");
@@ -83,6 +87,7 @@ impl fmt::Display for Drill {
         f.write_str(match self {
             Self::Survivor => "survivor",
             Self::EmptyStart => "empty-start",
+            Self::Snapshot => "snapshot",
             Self::Rehearsal => "rehearsal",
             Self::Database => "database",
         })

@@ -291,6 +291,10 @@ impl Backend for DataDir {
     }
 
     fn forbid_founding_beside(&mut self, backups: &Backups) {
+        #[cfg(feature = "servers")]
+        if let Some(SameServers(servers)) = &mut self.servers {
+            Arc::make_mut(servers).forbid_founding_beside(backups);
+        }
         self.guarded_backups = Some(Box::new(backups.clone()));
     }
 

@@ -72,6 +72,10 @@ pub struct Servers {
     keeps_checkpoint: bool,
     /// Where the scheduled backups go.
     backups: Option<Backups>,
+    /// The node founds no journal while these exist.
+    guarded_backups: Option<Box<Backups>>,
+    /// The journal that a restore may end.
+    replaced: Option<u64>,
     retained_bytes: Option<usize>,
     #[cfg(feature = "postgres")]
     links: LinkOptions,
@@ -97,6 +101,8 @@ impl Servers {
             cuts_log: false,
             keeps_checkpoint: false,
             backups: None,
+            guarded_backups: None,
+            replaced: None,
             retained_bytes: None,
             #[cfg(feature = "postgres")]
             links: LinkOptions::default(),
@@ -194,6 +200,14 @@ impl Servers {
     #[must_use]
     pub fn checkpoint_in_database(mut self) -> Self {
         self.keeps_checkpoint = true;
+        self
+    }
+
+    /// Lets a [restore](crate::tools::restore_to) end the journal with this `incarnation`, although it runs or has
+    /// commands that the backup lacks. The incarnation is the first part of a position. Nodes ignore this option.
+    #[must_use]
+    pub fn replace_journal(mut self, incarnation: u64) -> Self {
+        self.replaced = Some(incarnation);
         self
     }
 

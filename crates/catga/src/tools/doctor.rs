@@ -70,6 +70,10 @@ pub async fn check_backups(backups: &Backups, data_dir: &Path) -> MachineCheck {
             let why = "is inside the data directory, so the backups would be lost with it";
             (Severity::Warning, format!("{} {why}", dir.display()))
         }
+        None if !Backups::is_url(dir) && !dir.exists() => {
+            let why = "does not exist, so a first start waits: mount its volume, or create it";
+            (Severity::Warning, format!("{} {why}", dir.display()))
+        }
         None => (Severity::Good, format!("{} is usable", dir.display())),
     };
     MachineCheck::new("backups", severity, found)

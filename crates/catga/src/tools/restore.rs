@@ -17,11 +17,11 @@ pub struct Restored {
     pub node: NodeName,
     /// The position of the new journal: the backup's position, in a new incarnation.
     pub position: Position,
-    /// The ids of the people that the node erases at startup: everyone recorded as erased by any backup in the
-    /// directory.
+    /// The ids of the people that the node erases at startup: everyone whom the directory lists as erased in this
+    /// journal, or in one that restores connect with it.
     pub erased_people: Vec<String>,
     /// The numbers of the backups in the directory that belong to another journal, such as from before a restore or
-    /// from another service. The people erased in those journals are included in `erased_people`.
+    /// from another service.
     pub other_journal_backups: Vec<u64>,
 }
 

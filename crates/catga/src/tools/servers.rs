@@ -19,7 +19,8 @@ use crate::{DataDir, Error, Servers};
 /// Restores a backup from the directory `backups` into the data directory `into` of the node `name`, and makes it the
 /// journal of the application on `servers`. The backup may come from any backend.
 ///
-/// The existing journal on the servers is ended but not deleted, and its nodes stop. Start the restored node first.
+/// The existing journal on the servers is ended but not deleted. If it runs, or has commands that the backup lacks, the
+/// restore fails, unless [`Servers::replace_journal`] names it. Its nodes then stop. Start the restored node first.
 /// Then start the other nodes with empty directories: they fetch the state from it. Otherwise this behaves like
 /// [`restore`](super::restore).
 ///
@@ -37,6 +38,7 @@ use crate::{DataDir, Error, Servers};
 ///
 /// # Errors
 /// When `name` is invalid, the backup does not exist or is corrupt, `into` has data, or the servers cannot be reached.
+/// [`WrongState`](FaultCode::WrongState) if the existing journal must be named.
 ///
 /// # Cancel safety
 /// Dropping the future leaves an incomplete directory, which nodes reject and the next restore replaces. The former

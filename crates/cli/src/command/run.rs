@@ -152,10 +152,16 @@ impl Operation {
                 let dir = dir?.ok_or("name the directory of the backups, or set BACKUP_DIR")?;
                 backups::list(&dir, output)
             }
-            Self::Restore { from, into, name, which, before, to, output } => {
+            Self::Restore { from, into, name, which, before, to, replace, output } => {
                 let which = before.map_or(which, Which::Before);
-                backups::restore(program, (&from, which), (&into, &name), to.as_deref(), output)
-                    .await
+                backups::restore(
+                    program,
+                    (&from, which),
+                    (&into, &name),
+                    (to.as_deref(), replace),
+                    output,
+                )
+                .await
             }
             Self::Verify { dir, which, output } => inspect::verify(&data_dir(dir)?, which, output),
             Self::Dump { dir } => inspect::dump(&data_dir(dir)?),

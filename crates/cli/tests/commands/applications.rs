@@ -88,6 +88,7 @@ async fn the_commands_of_a_shard_name_it() -> Result<(), Box<dyn Error>> {
     let export = Export::new().contract::<VisitsApi>().trusted_shards(&shards);
     let builder = Catga::builder().service(|_| Counter).shard(0, import);
     let builder = builder.export(export.over(calls.of("visits-0")));
+    std::fs::create_dir(dir.path().join("backups")).expect("created");
     let builder = builder.backup_every(Duration::from_hours(1), dir.path().join("backups"));
     let shard = Served::start(builder.data_dir(dir.path().join("data"))).await;
 

@@ -11,6 +11,7 @@ use crate::{TOKEN, json_of};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_reach_a_node_below_a_prefix() {
     let dir = tempfile::tempdir().expect("a directory");
+    std::fs::create_dir(dir.path().join("backups")).expect("created");
     let loader = Config::loader().text("").variables([("ADMIN_TOKEN", TOKEN)]);
     let config =
         loader.set("backup.dir", dir.path().join("backups").display()).load().expect("valid");

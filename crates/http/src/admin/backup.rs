@@ -102,7 +102,7 @@ impl BackupDirectory {
 
     fn prepare(&self, node: &Node) -> BoxFuture<'static, ()> {
         let Self { backups, had_backups, unusable } = self.clone();
-        let (files, incarnation) = (node.host().files(), node.position().incarnation);
+        let files = node.host().files();
         let is_scheduled = node.scheduled_backups().is_some_and(|it| it.dir() == backups.dir());
         Box::pin(async move {
             match backups.prepare(&files).await {
@@ -114,7 +114,6 @@ impl BackupDirectory {
                     *unusable.lock() = Some(format!("no backups can be made: {error}"));
                 }
             }
-            backups.warn_of_other_journals(&files, incarnation);
         })
     }
 

@@ -16,8 +16,8 @@ use catga_host::{BoxFuture, Files, Host};
 use super::{DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
 use crate::storage::scratch_files::ScratchFiles;
 use crate::{
-    Applier, Backup, BackupError, Backups, Delivered, ErasedPeople, Journal, LogIndex, LogLimits,
-    MemoryLog, RestorePoint,
+    Ancestry, Applier, Backup, BackupError, Backups, Delivered, ErasedPeople, Journal, LogIndex,
+    LogLimits, MemoryLog, RestorePoint,
 };
 
 /// What the backup of a stopped node has found and done.
@@ -172,7 +172,12 @@ impl<'a> StoppedNode<'a> {
     ) -> Result<StoppedBackup, BackupError> {
         let offset = replica.applied().get();
         let mut position = Position { incarnation: self.incarnation, partition: 0, offset };
-        if let Some(point) = RestorePoint::read(&**files, self.dir)? {
+        let pending = RestorePoint::read(&**files, self.dir)?;
+        let ancestry = Ancestry::read(replica).await.ok();
+        let family = ancestry.map(|ancestry| ancestry.with_pending(pending).family());
+        // After a disaster, each older backup may be needed.
+        into = into.of_family(family).keeping_all_by_default();
+        if let Some(point) = pending {
             // A restored node that has never started still has the journal of its backup.
             if (point.to, point.upto) == (self.incarnation, offset.0) {
                 position.incarnation = point.from;
@@ -219,8 +224,7 @@ impl<'a> StoppedNode<'a> {
         let mut erased = into.erased_updated(files, replica).await?;
         // A restored node records these erasures only at its first start.
         let pending = ErasedPeople::read(&**files, self.dir)?;
-        let position = (self.incarnation, erased.upto(self.incarnation));
-        erased.extend(pending.ids().map(str::to_owned), position);
+        erased.add_all(&pending);
         if erased.ids().next().is_none() {
             return Ok(into);
         }

@@ -50,7 +50,8 @@ use crate::storage::wide_effect::next_part;
 use crate::{EventScan, Filter, PAGE_BYTES, Page, RecordedOutcome};
 
 pub use self::backups::{
-    Backup, BackupError, Backups, ErasedPeople, ParseWhichError, RestorePoint, Which, WholeBackup,
+    Ancestry, Backup, BackupError, Backups, ErasedPeople, ListedErasures, ParseWhichError,
+    Replacement, RestorePoint, Survey, Which, WholeBackup,
 };
 pub(crate) use self::dump::dumped;
 pub use self::dump::{DumpedEffect, dump_history};

@@ -48,7 +48,8 @@ pub(crate) struct MessageIds {
     forwarder: Arc<Forwarder>,
     secrets: Arc<Secrets>,
     session: Session,
-    /// Set once another process has taken the name of this node. New commands then fail with this fault.
+    /// Set once another process has taken the name of this node, or its journal does not continue its backups. New
+    /// commands then fail with this fault.
     pub(crate) superseded: SetOnce<Fault>,
 }
 

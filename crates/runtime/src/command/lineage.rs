@@ -22,7 +22,7 @@ use crate::command::hold;
 use crate::command::stored::{read, unreadable};
 
 /// The key of the record that stores the [`Lineage`]. Only a restored journal has this record.
-const KEY: &str = "catga.subscriber/restores";
+const KEY: &str = catga_journal::Ancestry::RECORD;
 
 /// The key of the record that an operator's `resume` writes. It ends a [`hold`], and
 /// stores the incarnation in which that last happened.

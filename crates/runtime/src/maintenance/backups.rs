@@ -6,20 +6,28 @@
 //! or a bucket.
 //!
 //! - [`schedule`]: where scheduled backups go and how often, from the program and from the settings.
+//! - [`gate`] and [`refusal`]: whether the journal continues these backups, and so may serve.
 //! - [`timer`]: the task that follows the schedule.
+//! - [`last`]: the backup of a node that shuts down.
 
+mod gate;
+mod last;
+mod refusal;
 mod schedule;
 mod timer;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, Offset};
+use catga_core::Fault;
 use catga_host::{AbortOnDrop, BoxFuture, Host, Task};
+use catga_journal::Ancestry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 use tokio::sync::{Notify, RwLock, oneshot};
 
+pub(crate) use self::gate::{BackupGate, Comparison};
 pub(crate) use self::schedule::BackupSchedule;
 use self::timer::BackupTimer;
 use super::people::{LaterErasures, with_erased};
@@ -44,6 +52,10 @@ pub(crate) struct BackupMaker {
     pub(crate) erasures: LaterErasures,
     /// The destination of the scheduled backups, if the node has a schedule.
     pub(crate) scheduled: OnceLock<Backups>,
+    /// Set if the settings or the schedule name a destination.
+    gate: OnceLock<Arc<BackupGate>>,
+    /// True while the schedule has no backups to make, or makes them. Otherwise a shutdown does not wait for a last one.
+    is_schedule_working: AtomicBool,
     /// Keeps a scheduled backup and a requested backup from running in the same directory at once, which would fail one
     /// of them. The timer takes the write lock, and each request takes a read lock.
     schedule_lock: RwLock<()>,
@@ -66,22 +78,31 @@ impl BackupMaker {
             last_backup_time: OnceLock::new(),
             erasures: LaterErasures::default(),
             scheduled: OnceLock::new(),
+            gate: OnceLock::new(),
+            is_schedule_working: AtomicBool::new(true),
             schedule_lock: RwLock::new(()),
             made_on_request: Notify::new(),
         })
     }
 
-    /// Starts the task that follows `schedule`. From then on, each erasure of a person is also written to the
-    /// schedule's destination.
-    pub(crate) fn start(self: &Arc<Self>, mut schedule: BackupSchedule) -> Task {
+    /// Starts the task that repeats the checks of `gate`, and follows `schedule`. From then on, each erasure of a person
+    /// is also written to the destination of both.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        gate: Arc<BackupGate>,
+        schedule: Option<BackupSchedule>,
+    ) -> Task {
         let node = &self.commands.node;
-        schedule.into = node.locate_backups(schedule.into);
-        self.scheduled.get_or_init(|| schedule.into.clone());
-
+        self.gate.get_or_init(|| gate.clone());
+        let into = node.locate_backups(gate.backups.clone().insisting(false));
         let is_configured = true;
-        self.erasures.list_in(&self.commands, schedule.into.clone(), is_configured);
+        self.erasures.list_in(&self.commands, into.clone(), is_configured);
 
-        let timer = BackupTimer::new(self.clone(), schedule);
+        let Some(BackupSchedule { every, .. }) = schedule else {
+            return node.host.spawn("backup-gate", Box::pin(gate.watch(self.commands.clone())));
+        };
+        self.scheduled.get_or_init(|| into.clone());
+        let timer = BackupTimer::new(self.clone(), gate, BackupSchedule { into, every });
         node.host.spawn("backup-timer", Box::pin(timer.run()))
     }
 
@@ -91,13 +112,19 @@ impl BackupMaker {
         into: Backups,
     ) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(async move {
-            let into = self.commands.node.locate_backups(into);
-            let shares_schedule_dir =
-                self.scheduled.get().is_some_and(|scheduled| scheduled.dir() == into.dir());
-            if !shares_schedule_dir {
+            let commands = &self.commands;
+            let into = commands.node.locate_backups(into);
+            let Some(gate) = self.gate.get().filter(|gate| gate.backups.dir() == into.dir()) else {
                 return self.make_now(into).await;
-            }
+            };
 
+            // A journal that is behind must not hide the backup that shows it. The other failures of the check are
+            // the backup's too, or are ended by it.
+            commands.node.lifecycle.check()?;
+            let _ = Box::pin(gate.check(commands)).await;
+            if let Some(fault) = commands.ids.superseded.get() {
+                return Err(fault.clone().into());
+            }
             let _no_scheduled_backup = self.schedule_lock.read().await;
             self.make_now(into).await.inspect(|_| self.made_on_request.notify_one())
         })
@@ -109,7 +136,11 @@ impl BackupMaker {
             let commands = &self.commands;
             commands.node.lifecycle.check()?;
             let destination = into.clone();
-            let backup = match prepare(commands, into).await {
+            let prepared = async {
+                let head = commands.node.confirmed_head(commands.node.limits.deadline).await?;
+                Ok::<_, BackupError>((prepare(commands, into).await?, head.offset))
+            };
+            let backup = match prepared.await {
                 Ok((into, head)) => self.views.clone().back_up(into, head),
                 // This failure also goes through the task below, which logs and counts it.
                 Err(error) => Box::pin(std::future::ready(Err(error))),
@@ -149,6 +180,10 @@ impl BackupMaker {
         }
     }
 
+    fn is_schedule_working(&self) -> bool {
+        self.is_schedule_working.load(Ordering::Relaxed)
+    }
+
     fn set_last_backup_time(&self, at_ms: u64) {
         let help = "Time of the last successful backup of this process, or of its schedule";
         let register = || self.metrics.add("last_backup_timestamp", help, Some(Unit::Seconds));
@@ -156,28 +191,18 @@ impl BackupMaker {
     }
 }
 
-/// Adds the options of the next backup to `into`. Also returns the offset of the last committed effect, which the
-/// backup must include.
-async fn prepare(
-    commands: &Arc<Commands>,
-    into: Backups,
-) -> Result<(Backups, Offset), BackupError> {
+/// Adds the options of the next backup to `into`.
+async fn prepare(commands: &Arc<Commands>, into: Backups) -> Result<Backups, BackupError> {
     let node = &commands.node;
-    let head = node.confirmed_head(node.limits.deadline).await?;
-
     let mut into = keep_all_while_module_moves(commands, into).await;
-    // Allow the removal of old backups of the journals that this one has replaced. Do not allow it if this journal may
-    // be a test copy: a copy restored from production must not remove production's backups. If the check fails, as with
-    // a damaged index, assume a test copy rather than fail the backup.
-    if !may_be_copy(commands).await.unwrap_or(true) {
-        into = into.removing_former_journals();
-    }
-    if node.supervisor.is_held() {
-        into = into.holding_jobs();
-    }
-    let into = on_background_thread(&*node.host, with_erased(commands.clone(), into)).await?;
+    // A damaged index must not prevent a backup.
+    let ancestry = Ancestry::read(&*node.journal).await.ok();
+    into = into.of_family(ancestry.map(|ancestry| ancestry.family()));
 
-    Ok((into, head.offset))
+    // A copy that was restored from production must not remove production's backups, nor pass for its successor.
+    let is_copy = may_be_copy(commands).await.unwrap_or(true);
+    into = if is_copy { into.holding_jobs() } else { into.removing_former_journals() };
+    on_background_thread(&*node.host, with_erased(commands.clone(), into, is_copy)).await
 }
 
 /// Runs `work` on a thread of its own, since a bucket or a volume may block a thread for minutes. Dropping the future
@@ -186,9 +211,23 @@ async fn on_background_thread<T: Send + 'static>(
     host: &dyn Host,
     work: impl Future<Output = Result<T, BackupError>> + Send + 'static,
 ) -> Result<T, BackupError> {
+    result_of(|task| host.spawn_behind("backup", task), work).await
+}
+
+/// As [`on_background_thread`], at the normal priority, for work that a start or a shutdown waits for.
+async fn on_thread<T: Send + 'static>(
+    host: &dyn Host,
+    work: impl Future<Output = Result<T, BackupError>> + Send + 'static,
+) -> Result<T, BackupError> {
+    result_of(|task| host.spawn_thread("backup", task), work).await
+}
+
+async fn result_of<T: Send + 'static>(
+    spawn: impl FnOnce(BoxFuture<'static, ()>) -> Task,
+    work: impl Future<Output = Result<T, BackupError>> + Send + 'static,
+) -> Result<T, BackupError> {
     let (result_tx, result_rx) = oneshot::channel();
-    let task = Box::pin(async move { _ = result_tx.send(work.await) });
-    let _task = AbortOnDrop(host.spawn_behind("backup", task));
+    let _task = AbortOnDrop(spawn(Box::pin(async move { _ = result_tx.send(work.await) })));
     result_rx.await.unwrap_or_else(|_| Err(task_aborted()))
 }
 

@@ -16,7 +16,7 @@ mod root_key_check;
 mod rotation;
 mod typed_id;
 
-pub(crate) use self::erasures::{erase_again, with_erased};
+pub(crate) use self::erasures::{erase_again, read_listed, repeat_listed, with_erased};
 pub(crate) use self::later_erasures::LaterErasures;
 pub(crate) use self::root_key_check::check_root_keys;
 pub(crate) use self::rotation::rotate_keys;

@@ -38,12 +38,10 @@ pub trait Backend: fmt::Debug + Send + 'static {
         let _ = backups;
     }
 
-    /// Forbids the backend to create ("found") a new, empty journal while `backups` contains a backup. This concerns
-    /// only backends that keep the journal on the disks of the nodes. A backend that wraps another one must pass the
-    /// call on.
+    /// Forbids the backend to create ("found") a new, empty journal while `backups` contains a backup. A backend that
+    /// wraps another one must pass the call on. If a backend ignores it, the node refuses to start on that journal.
     ///
-    /// Called before `check` if the node has a schedule of backups, unless the program has chosen to
-    /// [found anyway](crate::Builder::found_anyway).
+    /// Called before `check` if the node has a directory for backups.
     fn forbid_founding_beside(&mut self, backups: &Backups) {
         let _ = backups;
     }

@@ -125,6 +125,8 @@ struct Options {
     has_layers: bool,
     /// Set by [`Builder::backup_every`].
     backups: Option<BackupSchedule>,
+    /// The backups that the journal must continue: those of the schedule, or else those of the settings.
+    continued_backups: Option<crate::Backups>,
     /// Set by [`Builder::found_anyway`].
     founds_anyway: bool,
 }

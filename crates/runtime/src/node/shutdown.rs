@@ -23,7 +23,8 @@ impl Node {
     /// 2. A leader transfers its leadership within 5 s.
     /// 3. Deliveries to subscribers with `each = "node"` have the rest of `drain_wait` to complete, and can still call
     ///    the node. If the node has sagas and a data directory, these subscribers begin no new delivery after step 1.
-    ///    Then the listener for peers closes.
+    ///    A node with [scheduled backups](crate::Builder::backup_every) then makes a last one, for up to 15 s, unless
+    ///    they have everything. Then the listener for peers closes.
     /// 4. The node writes the cursors of those subscribers, writes the last checkpoints of its projections, and closes
     ///    its tables. Each of the three may take up to 10 s. Finally it closes the journal.
     ///
@@ -73,6 +74,8 @@ impl Node {
         if timeout(&*node.host, shutdown.time_left(), stopped).await.is_err() {
             shutdown.note_incomplete();
         }
+        // The views still run, since the backup may need copies of them.
+        Box::pin(self.0.backups.make_last()).await;
         drop(self.take_listener().await);
         self.abort_tasks(shutdown).await;
 

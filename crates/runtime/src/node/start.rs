@@ -3,6 +3,7 @@
 //!
 //! | stage | what it does | after a failure |
 //! |---|---|---|
+//! | [`restore`] | first refuses a journal that does not continue its backups | the journal is closed |
 //! | [`open`] | opens the tables, and this node's session in the journal | the journal is closed |
 //! | [`restore`] | checks that this program may use the journal, and completes a restore | the journal is closed |
 //! | [`losses`] | holds the journal if its server or the database of an inbox has gone back | the journal is closed |
@@ -29,7 +30,7 @@ use catga_host::{BoxFuture, Host, Task};
 use self::resume::Resumed;
 use super::builder::assembly::Assembly;
 use super::durability::Durability;
-use crate::maintenance::backups::BackupSchedule;
+use crate::maintenance::backups::{BackupGate, BackupSchedule};
 use crate::{Limits, Node, Parts, StartError, StartFault};
 
 /// A valid configuration with its open journal.
@@ -45,6 +46,8 @@ pub(super) struct Starting {
     /// The salt for the ids of sagas, if the builder has chosen one.
     pub(super) saga_id_salt: Option<u64>,
     pub(super) backups: Option<BackupSchedule>,
+    /// Set if the node has a directory for backups.
+    pub(super) backup_gate: Option<Arc<BackupGate>>,
     /// The handlers, views and subscribers that the builder has collected.
     pub(super) assembly: Assembly,
     /// The journal, the stores and the peers that the backend has opened.
@@ -73,8 +76,9 @@ impl Starting {
         if self.is_service || journal.guarantees().log != "memory" {
             self.durability.check(journal).map_err(|fault| StartError::new(vec![fault]))?;
         }
+        let compared = Box::pin(self.compare_with_backups()).await?;
         let commands = self.open().await?;
-        let restored = self.restore(&commands).await?;
+        let restored = self.restore(&commands, compared).await?;
         Box::pin(self.notice_losses(&commands)).await.map_err(journal_fault)?;
         self.resume(commands, restored).await
     }

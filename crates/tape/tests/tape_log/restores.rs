@@ -5,7 +5,7 @@ use std::path::Path;
 use catga_core::{Fault, Offset};
 use catga_host::{Open, timeout};
 use catga_journal::{Backups, Which};
-use catga_tape::{DataDir, Options, back_up_stopped, restore};
+use catga_tape::{DataDir, FormerJournal, Options, back_up_stopped, restore};
 use catga_virtual_host::run;
 
 use crate::cluster::{ms, name};
@@ -20,7 +20,9 @@ async fn restore_into(nodes: &Nodes, options: &Options) -> Result<u64, Fault> {
     let host = nodes.machine(0);
     let backup = Backups::new("/backups").whole(&host.files(), Which::Latest).expect("a backup");
     let (store, _) = nodes.server.connect(&host, name(9));
-    restore(&host, &*store, &backup, options).await
+    let former =
+        FormerJournal { named: Some(backup.backup().position.incarnation), running: Vec::new() };
+    restore(&host, &*store, &backup, options, &former).await
 }
 
 async fn failure(nodes: &mut Nodes, node: usize) -> String {

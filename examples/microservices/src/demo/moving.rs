@@ -43,6 +43,9 @@ struct Finding {
 pub(crate) async fn run(nats: Nats, dir: &Path) -> Result<()> {
     let program = std::env::current_exe()?;
     let port = free_port(2);
+    for name in ["shop", "payments"] {
+        std::fs::create_dir_all(dir.join(format!("{name}-backups")))?;
+    }
     let options = |name: &str| {
         ServerOptions::new(&program, dir.join(name))
             .arguments([""; 0])

@@ -30,6 +30,7 @@ fn pieces(backups: &Path) -> Vec<PathBuf> {
 async fn a_lost_cluster_is_restored_from_its_backup() {
     let dir = tempfile::tempdir().expect("a directory");
     let backups = dir.path().join("backups");
+    fs::create_dir_all(&backups).expect("created");
     let options = ServerOptions::cluster(PROGRAM, dir.path()).into_iter();
     let options = options.map(|node| node.variable("BACKUP_DIR", backups.display().to_string()));
     let mut servers = Servers::start(options.collect()).await.expect("the node starts");

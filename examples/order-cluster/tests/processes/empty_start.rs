@@ -14,12 +14,13 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("UTF-8")
 }
 
-fn scheduled(options: ServerOptions, backups: &Path) -> ServerOptions {
-    options.variable("BACKUP_DIR", text(backups)).variable("BACKUP_EVERY", "1s")
+fn beside(options: ServerOptions, backups: &Path) -> ServerOptions {
+    options.variable("BACKUP_DIR", text(backups))
 }
 
 /// Places the order `first` in a new journal, backs that up, and deletes it. Returns the body of the response.
 async fn lose_a_journal(data: &Path, backups: &Path) -> Vec<u8> {
+    fs::create_dir_all(backups).expect("created");
     let options = ServerOptions::new(PROGRAM, data).variable("BACKUP_DIR", text(backups));
     let mut server = Server::start(options).await.expect("the node starts");
     let placed = order(&server, "first").await;
@@ -51,7 +52,7 @@ async fn a_single_node_names_the_remedies_and_each_of_them_works() {
     let backups = dir.path().join("backups");
     let placed = lose_a_journal(&data, &backups).await;
 
-    let options = scheduled(ServerOptions::new(PROGRAM, &data), &backups);
+    let options = beside(ServerOptions::new(PROGRAM, &data), &backups);
     let mut server = Server::standalone(options.clone(), free_port(1));
     server.spawn().expect("the process starts");
     let body = wait_for_reason(server.address(), "backups exist: stop").await;
@@ -71,11 +72,17 @@ async fn a_single_node_names_the_remedies_and_each_of_them_works() {
     server.kill().expect("the node is killed");
 
     let unused = dir.path().join("new");
-    for (name, value) in [("BACKUP_DIR", text(&unused)), ("BACKUP_FOUND_ANYWAY", "true")] {
-        fs::remove_dir_all(&data).expect("removed");
-        let mut empty = Server::start(options.clone().variable(name, value)).await.expect(name);
-        empty.kill().expect("the node is killed");
-    }
+    fs::remove_dir_all(&data).expect("removed");
+    let mut server = Server::standalone(beside(options.clone(), &unused), free_port(1));
+    server.spawn().expect("the process starts");
+    wait_for_reason(server.address(), "create the directory").await;
+    fs::create_dir(&unused).expect("created");
+    server.wait_until_ready().await.expect("a new installation starts");
+    server.kill().expect("the node is killed");
+
+    fs::remove_dir_all(&data).expect("removed");
+    let insisting = Server::start(options.variable("BACKUP_FOUND_ANYWAY", "true")).await;
+    insisting.expect("it begins empty").kill().expect("the node is killed");
 }
 
 #[tokio::test(flavor = "multi_thread")]

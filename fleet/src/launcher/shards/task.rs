@@ -62,6 +62,9 @@ pub(super) async fn run(
     // The shard with the name of all is the application that the program was before.
     if shard.name != shards.name() {
         separate(&mut application, given, &shard.name)?;
+        if options.command().is_none() {
+            make_backup_folder(given, &shard.name)?;
+        }
     }
     let has_journal = given.node.data_dir.is_set() && is_of_node(&local.parent);
     if own == Some(0) && options.command().is_none() && !has_journal {
@@ -110,6 +113,16 @@ fn separate(it: &mut Application, given: &Settings, name: &str) -> Result<(), Va
     it.overrides.extend(given.app.get()?.map(|app| replace(&given.app, format!("{app}-{name}"))));
     for setting in [&given.backup.dir, &given.storage.archive] {
         it.overrides.extend(setting.get()?.map(|dir| replace(setting, dir.join(name))));
+    }
+    Ok(())
+}
+
+/// Creates the folder of the shard `name` if BACKUP_DIR exists. A first start waits for a missing directory, whose
+/// volume may not be mounted.
+fn make_backup_folder(given: &Settings, name: &str) -> Result<(), VariableError> {
+    if let Some(dir) = given.backup.dir.get()?.filter(|dir| dir.is_dir()) {
+        // After a failure, the node reports the missing folder.
+        let _ = catga::host::Disk::create_private_dir(&dir.join(name));
     }
     Ok(())
 }

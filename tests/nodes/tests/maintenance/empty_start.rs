@@ -77,10 +77,6 @@ async fn assert_waits(test: &VirtualHost, start: impl Future) {
     assert!(timeout(test, PATIENCE, start).await.is_err(), "the start has ended");
 }
 
-fn is_reminded(node: &Node) -> bool {
-    node.health().findings.iter().any(|finding| finding.code == "founds-anyway")
-}
-
 #[test]
 fn a_cluster_without_disks_waits_for_a_restore_into_one_of_its_directories() {
     run(1, async |test| {
@@ -182,16 +178,19 @@ fn a_first_start_waits_until_the_bucket_answers() {
 }
 
 #[test]
-fn the_option_founds_anyway_and_is_a_finding_until_it_is_removed() {
+fn the_option_founds_anyway_only_once() {
     run(1, async |test| {
         let mut cluster = TestCluster::on_raft(&test, 1, 3);
         let bucket = Bucket::at(&test, "/bucket");
         bucket.outlive_a_node(&mut cluster).await;
-        let mut nodes = cluster.start_all(|_| bucket.shop().found_anyway()).await;
+        let nodes = cluster.start_all(|_| bucket.shop().found_anyway()).await;
         assert_eq!(count(&nodes[0], "alice").await, 0);
-        assert!(nodes.iter().all(is_reminded));
-        cluster.restart(&mut nodes, 0, bucket.shop(), cluster.config(0)).await;
-        assert!(!is_reminded(&nodes[0]));
+        for number in 0..3 {
+            cluster.wipe(number).await;
+        }
+        assert_waits(&test, cluster.start_alone(0, bucket.shop().found_anyway())).await;
+        assert_waits(&test, cluster.start_alone(0, bucket.shop())).await;
+        cluster.start_alone(0, bucket.shop().found_anyway()).await.expect("it counts again");
     });
 }
 

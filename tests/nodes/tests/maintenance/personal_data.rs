@@ -1,6 +1,7 @@
 //! Personal data is encrypted wherever it is stored, and cannot be decrypted once the person is erased.
 
 mod copies;
+mod going_back;
 
 use std::error::Error;
 use std::fs;
@@ -203,7 +204,7 @@ async fn an_erasure_after_the_last_backup_is_repeated() -> Result<(), Box<dyn Er
 }
 
 #[tokio::test]
-async fn an_erasure_between_a_restore_and_its_start_is_a_finding() -> Result<(), Box<dyn Error>> {
+async fn an_erasure_between_a_restore_and_its_start_is_repeated() -> Result<(), Box<dyn Error>> {
     let temp = tempfile::tempdir()?;
     let [data, backups, restored] = ["data", "backups", "restored"].map(|it| temp.path().join(it));
     let node = start(&data, OLD).await?;
@@ -212,14 +213,11 @@ async fn an_erasure_between_a_restore_and_its_start_is_a_finding() -> Result<(),
     restore(&backups, Which::Latest, &restored, "node1").await?;
     node.people().erase(&1_u64, "a letter").await?;
     node.shutdown().await;
-    for _ in ["before its first backup", "after it"] {
-        let node = start(&restored, OLD).await?;
-        node.list_erasures_in(&backups);
-        let is_reported = || node.health().degraded.concat().contains("erase them again: 1");
-        catga_tests::wait_until("it names the person", is_reported).await;
-        node.backup(&*backups).await?;
-        node.shutdown().await;
-    }
+    let node = start(&restored, OLD).await?;
+    node.list_erasures_in(&backups);
+    let is_erased = async || node.ask(GetNames {}).await == Ok(vec![None]);
+    catga_testkit::Wait::secs(60).until_async("she is erased", is_erased).await;
+    node.shutdown().await;
     Ok(())
 }
 

@@ -81,6 +81,7 @@ fn golden() -> Vec<PathBuf> {
         "bridges-unread",
         "bucket",
         "call-batches",
+        "decisions",
         "calls",
         "chains",
         "charts",

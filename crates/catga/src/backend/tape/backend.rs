@@ -4,13 +4,14 @@ use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Host, MachineNeeds};
 use catga_journal::WholeBackup;
 use catga_runtime::{Backend, Backups, Limits, Parts, StartFault};
-use catga_tape::Options;
+use catga_tape::{FormerJournal, Options};
 
 use super::Servers;
 use super::checkpoint::TapeCheckpoint;
 use super::peers::TapePeers;
 use super::server::TapeServer;
 use crate::DataDir;
+use crate::backend::backup_gate::BackupGate;
 use crate::backend::data_dir::log_checks;
 
 impl Backend for Servers {
@@ -49,6 +50,10 @@ impl Backend for Servers {
         self.backups = Some(backups.clone());
     }
 
+    fn forbid_founding_beside(&mut self, backups: &Backups) {
+        self.guarded_backups = Some(Box::new(backups.clone()));
+    }
+
     async fn open(self, host: Arc<dyn Host>, node: NodeName) -> Result<Parts, Fault> {
         self.open_boxed(host, node).await
     }
@@ -62,7 +67,7 @@ impl Servers {
     ) -> BoxFuture<'static, Result<Parts, Fault>> {
         // Boxed, so that this crate compiles it, and not each program again.
         Box::pin(async move {
-            let options = self.options(node.clone())?;
+            let mut options = self.options(node.clone())?;
             match &self.data {
                 Some(data) => log_checks(&host, MachineNeeds::from(data)),
                 None => tracing::warn!(
@@ -82,6 +87,13 @@ impl Servers {
             #[cfg(feature = "nats")]
             let marker = self.check_marker(&*host, &stores, &app).await?;
             let transport = self.transport(&host, &stores, &app, &node).await?;
+            if let Some(backups) = self.guarded_backups.as_deref() {
+                let listener = transport.port.as_ref().map(|(listener, _)| Arc::clone(listener));
+                #[cfg(all(feature = "http", feature = "nats"))]
+                let listener = listener.or_else(|| http_port.clone().map(|port| port as _));
+                let gate = BackupGate::new(Arc::clone(&host), backups.clone(), listener);
+                options.founding_gate = Some(Arc::new(gate));
+            }
             let (store, courier) = (Arc::clone(&stores.journal), Arc::clone(&transport.courier));
             let opened = catga_tape::open(Arc::clone(&host), store, courier, options).await?;
             #[cfg(feature = "nats")]
@@ -125,7 +137,9 @@ impl Servers {
         let servers = self.with_data(data);
         let options = servers.options(node)?;
         let stores = servers.stores(&**host, &options.application).await?;
-        catga_tape::restore(host, &*stores.journal, backup, &options).await
+        let running = servers.running_nodes(&**host, &stores, &options.application).await?;
+        let former = FormerJournal { named: servers.replaced, running };
+        catga_tape::restore(host, &*stores.journal, backup, &options, &former).await
     }
 
     fn options(&self, node: NodeName) -> Result<Options, Fault> {

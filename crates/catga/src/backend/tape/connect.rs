@@ -1,6 +1,7 @@
 //! Connects to the servers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
@@ -13,6 +14,13 @@ use catga_tape::{Courier, Store, has_journal};
 #[cfg(feature = "nats")]
 use super::JournalStore;
 use super::{Kind, Servers};
+
+/// How long running nodes may take to answer a restore.
+const DISCOVER_WITHIN: Duration = Duration::from_millis(500);
+
+/// A running node renews its registration in PostgreSQL within this time.
+#[cfg(feature = "postgres")]
+const RENEWAL_WAIT: Duration = Duration::from_secs(5);
 
 /// The stores of an application.
 pub(super) struct Stores {
@@ -178,6 +186,44 @@ impl Servers {
         }
     }
 
+    /// Finds the running nodes of the application, without becoming one of them.
+    pub(super) async fn running_nodes(
+        &self,
+        host: &dyn Host,
+        stores: &Stores,
+        app: &str,
+    ) -> Result<Vec<NodeName>, Fault> {
+        let found = match &self.kind {
+            #[cfg(feature = "nats")]
+            Kind::Nats(_) => {
+                let nats = stores.nats.as_ref().expect("the stores on NATS have its connection");
+                let own =
+                    Address { name: NodeName::new("restore"), life: InstanceId(host.random()) };
+                nats.courier(app, own)?.discover(DISCOVER_WITHIN).await
+            }
+            #[cfg(feature = "postgres")]
+            Kind::Postgres(postgres) => {
+                // A database in which no node has run has no registry. The restore reports a server that is down.
+                let registry = postgres.registry(app)?;
+                let before = registry.list().await.unwrap_or_default();
+                if before.is_empty() {
+                    return Ok(Vec::new());
+                }
+                // A killed node stays registered for a while, but renews nothing.
+                host.sleep(RENEWAL_WAIT).await;
+                let mut after = self.retry(host, || registry.list()).await?;
+                after.retain(|now| {
+                    !before
+                        .iter()
+                        .any(|was| was.address == now.address && was.renewals == now.renewals)
+                });
+                after.into_iter().map(|registration| registration.address).collect()
+            }
+            Kind::Connected(_, courier) => courier.discover(DISCOVER_WITHIN).await,
+        };
+        Ok(found.into_iter().map(|address| address.name).collect())
+    }
+
     /// Retries `attempt` while a server is unavailable, for up to `start_wait`.
     #[cfg(any(feature = "nats", feature = "postgres"))]
     pub(super) async fn retry<T, F: Future<Output = Result<T, StoreError>>>(
@@ -185,8 +231,6 @@ impl Servers {
         host: &dyn Host,
         mut attempt: impl FnMut() -> F,
     ) -> Result<T, StoreError> {
-        use std::time::Duration;
-
         const BACKOFF: catga_host::Backoff =
             catga_host::Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
         let (until, mut failures) = (host.now().saturating_add(self.start_wait), 0);

@@ -7,6 +7,8 @@
 //! erased-people     the people whose data a restore erases again
 //! erased-since-HASH those whom one node has seen erased after a backup
 //! erased/           in a bucket: both of these
+//! decisions         the journals that were replaced, and the backup that a journal may lack
+//! found-anyway      exists while nodes start with that option
 //! catalog, unused   caches: the times of the backups, and of the pieces that none lists
 //! probe             in a bucket: tests conditional writes
 //! ```
@@ -17,6 +19,7 @@
 
 mod add;
 mod ahead;
+mod ancestry;
 mod backup;
 mod catalog;
 mod cleanup;
@@ -35,6 +38,7 @@ mod retrying;
 mod store;
 mod stored_piece;
 mod superseding;
+mod survey;
 mod sweep;
 mod upload;
 mod verify;
@@ -50,18 +54,20 @@ use std::time::Duration;
 
 use catga_host::{File, Files};
 
-use self::catalog::Catalog;
 use self::cleanup::Keep;
 use self::retrying::Retrying;
 use crate::{FileReport, Objects};
 
 pub(crate) use self::add::{AddedBackup, BackupOrigin};
+pub use self::ancestry::Ancestry;
 pub use self::backup::{Backup, ParseWhichError, Which};
+pub use self::erased_lists::ListedErasures;
 pub use self::erased_people::ErasedPeople;
 pub use self::error::BackupError;
 pub use self::restore::WholeBackup;
 pub use self::restore_point::RestorePoint;
 pub(crate) use self::store::BackupStore;
+pub use self::survey::{Replacement, Survey};
 
 /// A directory or a bucket of backups, and which backups to keep. Functions that take [`Files`] block.
 ///
@@ -82,6 +88,11 @@ pub struct Backups {
     objects: Option<Shared<dyn Objects>>,
     is_thinned: bool,
     holds_jobs: bool,
+    insists: bool,
+    /// The [family](Ancestry::family) of the journal that makes the next backup.
+    family: Option<u64>,
+    /// True if the next backup must not end before the newest one of its journal.
+    only_advances: bool,
     attached: Vec<(String, Shared<dyn File>)>,
     lacking: Vec<String>,
     /// The views whose last complete backup is not removed.
@@ -108,6 +119,9 @@ impl Backups {
             objects: None,
             is_thinned: false,
             holds_jobs: false,
+            insists: false,
+            family: None,
+            only_advances: false,
             attached: Vec::new(),
             lacking: Vec::new(),
             incomplete: Vec::new(),
@@ -175,7 +189,10 @@ impl Backups {
     }
 
     /// Keeps only the newest `newest` readable backups, at least one. Older ones are removed after
-    /// each new backup. By default all are kept.
+    /// each new backup.
+    ///
+    /// By default all are kept, unless people are erased: older backups have their keys. From 30 days after the first
+    /// erasure, the default is to [keep each backup for](Self::keep_for) 30 days.
     ///
     /// Backups of another journal, such as those from before a restore, are neither counted nor
     /// removed. If such a journal has made backups at the same time as this one, one more backup
@@ -212,6 +229,38 @@ impl Backups {
         Self { holds_jobs: true, ..self }
     }
 
+    /// Sets whether an operator lets the node serve on a journal that does not continue these backups.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn insisting(self, insists: bool) -> Self {
+        Self { insists, ..self }
+    }
+
+    /// See [`insisting`](Self::insisting).
+    #[doc(hidden)]
+    pub fn insists(&self) -> bool {
+        self.insists
+    }
+
+    /// Sets [`Backup::family`] of the next backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_family(self, family: Option<u64>) -> Self {
+        Self { family, ..self }
+    }
+
+    /// Lets the next backup fail as [in use](BackupError::InUse) if the newest one of its journal has later effects.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_advancing(self) -> Self {
+        Self { only_advances: true, ..self }
+    }
+
+    /// Keeps all older backups, unless a limit is set.
+    pub(crate) fn keeping_all_by_default(self) -> Self {
+        Self { keep: self.keep.or(Some(Keep::ALL)), ..self }
+    }
+
     /// Uses another directory with the same options.
     #[doc(hidden)]
     #[must_use]
@@ -232,7 +281,7 @@ impl Backups {
     #[doc(hidden)]
     #[must_use]
     pub fn with_restore_point(self, point: RestorePoint) -> Self {
-        Self { restore_point: Some(point), keep: None, is_thinned: false, ..self }
+        Self { restore_point: Some(point), keep: Some(Keep::ALL), is_thinned: false, ..self }
     }
 
     /// True if `dir` is an address such as `s3://bucket`, which must not become a local directory.
@@ -297,17 +346,6 @@ impl Backups {
     pub async fn prepare(&self, files: &Arc<dyn Files>) -> Result<bool, BackupError> {
         BackupStore::make(files, self).await?.check_conditions().await?;
         self.exist(files)
-    }
-
-    /// Logs a warning if the directory has backups that are not of the journal `incarnation`.
-    #[doc(hidden)]
-    pub fn warn_of_other_journals(&self, files: &Arc<dyn Files>, incarnation: u64) {
-        // The next backup reports a store that cannot be read.
-        if let Ok(store) = BackupStore::new(files, self)
-            && let Ok(catalog) = store.numbers().and_then(|all| Catalog::read(&store, &all))
-        {
-            catalog.warn_of_other_journals(&self.dir, incarnation);
-        }
     }
 
     /// Reads every byte, and reports for each file its contents, or that it is corrupt, missing or

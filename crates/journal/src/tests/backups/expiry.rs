@@ -45,6 +45,20 @@ fn old_backups_are_removed_and_younger_ones_are_thinned() {
 }
 
 #[test]
+fn without_a_limit_backups_expire_only_a_month_after_an_erasure() {
+    catga_virtual_host::run(1, async |_| {
+        let (fixture, _) = start().await;
+        let (_, backups) = Bucket::with_backups();
+        fixture.back_up_daily(&fixture.replica, &backups, 35).await;
+        let erasing = backups.clone().with_erased(super::erasures::list_of(&["ann"]));
+        fixture.back_up_daily(&fixture.replica, &erasing, 30).await;
+        assert_eq!(fixture.numbers(&backups), Vec::from_iter(1..=65));
+        fixture.back_up_daily(&fixture.replica, &erasing, 2).await;
+        assert_eq!(fixture.numbers(&backups), Vec::from_iter(38..=67));
+    });
+}
+
+#[test]
 fn clock_that_jumps_ahead_removes_no_backups() {
     catga_virtual_host::run(1, async |_| {
         let (fixture, backups) = start().await;

@@ -1,7 +1,7 @@
 //! The task that makes the scheduled backups. It runs on every node, and only the leader makes backups.
 //!
-//! In each *round*, the task reads the newest backup in the directory or bucket of the schedule. The leader then makes
-//! a new backup if that one is older than the interval, and if the journal has changed since.
+//! In each *round*, the [gate](super::gate) compares the journal with its newest backup. The leader then makes a new
+//! backup if that one is older than the interval, and if the journal has changed since.
 //!
 //! The task reads the time of the last backup from the directory itself, so the schedule survives restarts and
 //! elections. The time is not recorded in the journal, because that write would be a change that needs another backup.
@@ -10,15 +10,16 @@
 //! from production's backup. It tells journals apart by their *incarnation*, an id that changes with each restore.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
+use catga_core::Offset;
 use catga_host::{Backoff, timeout};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use super::schedule::BackupSchedule;
-use super::{BackupMaker, on_background_thread};
+use super::{BackupGate, BackupMaker, may_be_copy};
 use crate::base::context::leadership_changed;
 use crate::base::metrics::gauge_value;
 use crate::base::race::unless;
@@ -38,6 +39,7 @@ const STALL_WAIT: Duration = Duration::from_mins(10);
 /// The task that follows a [`BackupSchedule`].
 pub(super) struct BackupTimer {
     maker: Arc<BackupMaker>,
+    gate: Arc<BackupGate>,
     schedule: BackupSchedule,
     /// A gauge with the latest time at which the backups are known to have contained every effect. While the journal is
     /// idle, this time advances without new backups.
@@ -58,25 +60,31 @@ struct NewestBackups {
 }
 
 impl BackupTimer {
-    pub(super) fn new(maker: Arc<BackupMaker>, schedule: BackupSchedule) -> Self {
+    pub(super) fn new(
+        maker: Arc<BackupMaker>,
+        gate: Arc<BackupGate>,
+        schedule: BackupSchedule,
+    ) -> Self {
         let help = "Time up to which the scheduled backups are known to have everything";
         let current_until =
             maker.metrics.add("backup_current_timestamp", help, Some(Unit::Seconds));
-        Self { maker, schedule, current_until, had_backups: false, overtaken_journal: None }
+        Self { maker, gate, schedule, current_until, had_backups: false, overtaken_journal: None }
     }
 
     /// Runs rounds until the node shuts down, and raises the finding `backups-failing` while rounds fail.
     pub(super) async fn run(mut self) {
         let maker = self.maker.clone();
+        let gate = self.gate.clone();
         let BackupSchedule { into, every } = self.schedule.clone();
         let node = &maker.commands.node;
         let mut failures_in_a_row = 0_u32;
         let report_failing = |why: &str| {
             let message = format!("no backups are made in {}: {why}", into.dir().display());
             node.findings.warn(FindingCode::BackupsFailing.finding(message));
+            maker.is_schedule_working.store(false, Ordering::Relaxed);
         };
 
-        while node.lifecycle.check().is_ok() {
+        while node.lifecycle.check().is_ok() && !maker.commands.ids.superseded.initialized() {
             // This is read before the round, so that an election during the round also ends the pause after it.
             let leadership_changes = node.journal.leadership_changes().get();
 
@@ -96,6 +104,7 @@ impl BackupTimer {
                 Ok(time_until_due) => {
                     failures_in_a_row = 0;
                     node.findings.clear(FindingCode::BackupsFailing);
+                    maker.is_schedule_working.store(true, Ordering::Relaxed);
                     time_until_due.min(every).min(ROUND_INTERVAL_MAX)
                 }
                 Err(why) => {
@@ -109,10 +118,10 @@ impl BackupTimer {
                 }
             };
 
-            // An election ends the pause, since this node may have become the leader. So does a requested backup, since
-            // several of the failure messages tell the operator to run `backup` once.
+            // An election ends the pause, since this node may have become the leader. So do `backup` and `resume`, which
+            // the failure messages tell the operator to run.
             let election = leadership_changed(&*node.journal, leadership_changes);
-            let waiting = unless(election, node.host.sleep(pause));
+            let waiting = unless(election, unless(gate.resumed(), node.host.sleep(pause)));
             drop(round);
             unless(maker.made_on_request.notified(), waiting).await;
         }
@@ -134,12 +143,6 @@ impl BackupTimer {
         if !node.runs_here() {
             return Ok(ROUND_INTERVAL_MAX);
         }
-        if let Some(own) = &own
-            && let Err(why) = self.check_journal_continues(own).await
-        {
-            maker.failures.inc();
-            return Err(why);
-        }
 
         let backed_up_to = own.as_ref().map_or(Offset::ZERO, |backup| backup.position.offset);
         let is_current = node.journal.applied().get() <= backed_up_to;
@@ -147,9 +150,6 @@ impl BackupTimer {
             self.advance_current_until(node.host.wall_ms());
         }
         let foreign_journal = foreign.as_ref().map(|backup| backup.position.incarnation);
-        if let Some(foreign) = &foreign {
-            self.report_foreign_backup(foreign);
-        }
 
         let time_until_due_after = |backup: &Backup| {
             // `abs_diff`, so that a backup from a clock that was far ahead counts as old and cannot stop the schedule.
@@ -183,53 +183,6 @@ impl BackupTimer {
         Ok(time_until_due_after(&made).max(every / 10))
     }
 
-    /// Raises the finding `backups-shared` about the backup of another journal.
-    ///
-    /// The other journal is usually a test copy, but it may also have replaced this journal. That happens if this
-    /// node's data centre was given up as lost, the journal was restored elsewhere, and the old machines then come
-    /// back. The message covers both cases.
-    fn report_foreign_backup(&self, foreign: &Backup) {
-        let message = format!(
-            "another journal has made backup {} of {} in {}, so `restore` needs `--which`. If that is a copy, remove \
-             its `[backup]`, BACKUP_DIR and BACKUP_EVERY. If it has replaced this journal, stop these nodes, and keep \
-             their data",
-            foreign.number,
-            foreign.at,
-            self.schedule.into.dir().display()
-        );
-        self.maker.commands.node.findings.warn(FindingCode::BackupsShared.finding(message));
-    }
-
-    /// Fails unless this journal contains the last effect of `backup`.
-    ///
-    /// Comparing incarnations is not enough. A data directory that was copied by hand keeps the original's incarnation,
-    /// but may have fewer effects, or different ones.
-    async fn check_journal_continues(&self, backup: &Backup) -> Result<(), String> {
-        let node = &self.maker.commands.node;
-        let end = backup.position.offset;
-        let to_text = |fault: Fault| fault.to_string();
-
-        // If the backup ends beyond what this node has applied, ask the cluster where the journal ends. This node may
-        // merely be lagging: another node may have become the leader, and made that backup.
-        let is_long_enough = node.journal.applied().get() >= end
-            || node.confirmed_head(node.limits.deadline).await.map_err(to_text)?.offset >= end;
-        // The backup's *stamp* is a hash of its last effect's id and time, and must match this journal's effect at
-        // `end`. For a backup without a stamp, it is enough that the journal reaches `end`.
-        if is_long_enough
-            && (backup.stamp.is_none()
-                || backup.stamp == node.journal.stamp(end).map_err(to_text)?)
-        {
-            return Ok(());
-        }
-
-        Err(format!(
-            "its newest backup, {} of {}, has effects that this journal lacks, so this node runs on an older copy of \
-             its data, or a copy has made that backup. Stop all nodes, and restore a backup. If its data is the right \
-             one, run `backup` once. If this is a trial, remove `[backup]`, BACKUP_DIR and BACKUP_EVERY",
-            backup.number, backup.at
-        ))
-    }
-
     /// True if the backups go to an object store, and not to a directory of the file system.
     fn is_bucket(&self) -> bool {
         self.schedule.into.objects().is_some()
@@ -240,43 +193,32 @@ impl BackupTimer {
     /// # Errors
     /// When the directory cannot be read, or when it is not safe to add a backup there.
     async fn read_newest_backups(&mut self) -> Result<NewestBackups, String> {
-        let node = self.maker.commands.node.clone();
-        let incarnation = node.journal.incarnation();
-        let backups = self.schedule.into.clone();
-        let files = node.host.files();
-        let read = async move {
-            match backups.newest(&files)? {
-                Some(foreign) if foreign.position.incarnation != incarnation => {
-                    let own = backups.newest_of(&files, incarnation)?;
-                    Ok(NewestBackups { own, foreign: Some(foreign) })
-                }
-                own => Ok(NewestBackups { own, foreign: None }),
-            }
-        };
-        let newest =
-            on_background_thread(&*node.host, read).await.map_err(|error| error.to_string())?;
+        let commands = self.maker.commands.clone();
+        let incarnation = commands.node.journal.incarnation();
+        let survey = Box::pin(self.gate.check(&commands)).await?;
+        let has_backups = survey.newest.is_some();
+        let foreign = survey.newest.filter(|newest| newest.position.incarnation != incarnation);
+        let newest = NewestBackups { own: survey.own, foreign };
 
         match (&newest.own, &newest.foreign) {
             (Some(own), _) => self.note_own_backup(own),
-            // The directory has only another journal's backups, so refuse to add one. The nodes may have started
-            // without their data. A backup of their empty journal would then become the newest one, and hide the
-            // backups that have the data.
-            (None, Some(foreign)) => {
+            // The backups of a rehearsal would hide those of production.
+            (None, Some(foreign)) if may_be_copy(&commands).await.unwrap_or(true) => {
                 return Err(format!(
-                    "its newest backup, {} of {}, is of another journal. If this journal has replaced that one, as \
-                     after a restore, run `backup` once. If this is a copy, remove `[backup]`, BACKUP_DIR and \
-                     BACKUP_EVERY. If the nodes have started without their data, stop them and restore that backup",
+                    "its newest backup, {} of {}, is of another journal. If this one replaces that journal, run \
+                     `resume`, on nodes without CATGA_HOLD_JOBS. If this is a copy, remove `[backup]`, BACKUP_DIR and \
+                     BACKUP_EVERY",
                     foreign.number, foreign.at
                 ));
             }
             // The backups have vanished, so refuse to add one. The volume may no longer be mounted, and a new backup
             // would then land on the wrong disk.
-            (None, None) if self.had_backups && !self.is_bucket() => {
+            (None, None) if self.had_backups && !has_backups && !self.is_bucket() => {
                 let why = "it has lost its backups; mount its volume again, or restart this node if they were \
                            removed on purpose";
                 return Err(why.to_owned());
             }
-            (None, None) => {}
+            (None, _) => {}
         }
         Ok(newest)
     }

@@ -5,28 +5,28 @@
 //! it. A restore copies the list into the new data directory, and the restored node erases these people again before it
 //! serves.
 //!
-//! This file also raises a finding if the journal still has the key of a person on that list.
+//! A journal may also go back without a restore, as with a snapshot of its volume. So each start compares the journal
+//! with the list beside its backups, and repeats the erasures that it lacks.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use catga_core::{Fault, FaultCode, Offset, person_record};
-use catga_host::Files;
+use catga_host::{Files, Host};
 use catga_journal::segment::SegmentError;
-use catga_journal::{BackupError, Backups, ErasedPeople, Journal, RecordPage};
+use catga_journal::{
+    Ancestry, BackupError, Backups, ErasedPeople, Journal, ListedErasures, RecordPage,
+};
 
-use crate::FindingCode;
-use crate::command::Commands;
 use crate::command::people::erase_stored;
 use crate::command::people::keys::RecordedPerson;
-
-/// The finding `erasure-missed` names at most this many people.
-const NAMED_MAX: usize = 100;
+use crate::command::{Commands, hold};
 
 /// Adds the current list of erased people to `into`, so that the next backup stores the list. Blocks the thread.
 pub(crate) async fn with_erased(
     commands: Arc<Commands>,
     into: Backups,
+    may_be_copy: bool,
 ) -> Result<Backups, BackupError> {
     let files = commands.node.host.files();
     let journal = &*commands.node.journal;
@@ -37,11 +37,9 @@ pub(crate) async fn with_erased(
     if !has_root_keys && !may_have_people(journal).await {
         return Ok(into);
     }
-    // Leave another journal's list alone if this node runs with `CATGA_HOLD_JOBS`, as a test copy of production does.
+    // Leave another journal's list alone if this may be a test copy of production.
     // Otherwise, a customer who was erased only in the test would also be erased when production is restored.
-    if commands.node.supervisor.is_held()
-        && into.lists_erasures_of_another(&files, journal.incarnation())?
-    {
+    if may_be_copy && into.lists_erasures_of_another(&files, journal.incarnation())? {
         return Ok(into);
     }
 
@@ -91,47 +89,70 @@ pub(crate) async fn erase_again(
     Ok((count > 0).then_some(before_erasures))
 }
 
-/// Raises the finding `erasure-missed` if this journal still has the key of a person whom `backups` list as erased.
-///
-/// This does not erase such a person, since the list may belong to an unrelated journal.
-pub(super) async fn report_missed(commands: &Commands, backups: &Backups) -> Result<(), Fault> {
-    let node = &commands.node;
-    let list = backups.erased_with_later(&node.host.files()).map_err(unusable_list)?;
-    let mut missed = people_with_keys(commands, list.ids().collect()).await?;
-
-    // Another member may have listed an erasure that this node has not applied yet. So this node catches up, and checks
-    // these people again.
-    if !missed.is_empty() {
-        node.confirmed_head(node.limits.deadline).await?;
-        missed = people_with_keys(commands, missed).await?;
+/// Reads whom `backups` list as erased in `journal`, or before its restores. The future blocks its thread.
+pub(crate) fn read_listed(
+    host: &Arc<dyn Host>,
+    journal: &Arc<dyn Journal>,
+    backups: &Backups,
+) -> impl Future<Output = Result<ListedErasures, BackupError>> + Send + use<> {
+    let files = host.files();
+    let journal = journal.clone();
+    let backups = backups.clone();
+    async move {
+        let ancestry = Ancestry::read(&*journal).await?;
+        backups.erasures_of(&files, &*journal, &ancestry).await
     }
-
-    if !missed.is_empty() {
-        let named = &missed[..missed.len().min(NAMED_MAX)];
-        let message = format!(
-            "the backups in {} list people as erased whose data this journal has ({} in all), as after an erasure \
-             between `restore` and the first start, or on an older copy of the data directory; erase them again: {}",
-            backups.dir().display(),
-            missed.len(),
-            named.join(", ")
-        );
-        node.findings.warn(FindingCode::ErasureMissed.finding(message));
-    }
-    Ok(())
 }
 
-/// Returns the people among `ids` whose key is in the journal.
-async fn people_with_keys<'a>(
+/// Erases the `listed` people whom the journal has not erased. If they show that the journal has gone back, it is held
+/// until an operator resumes it.
+///
+/// Returns the offset of the journal before these erasures; `None` if no person had to be erased.
+pub(crate) async fn repeat_listed(
     commands: &Commands,
-    ids: Vec<&'a str>,
-) -> Result<Vec<&'a str>, Fault> {
-    let mut with_keys = Vec::new();
+    backups: &Backups,
+    listed: &ListedErasures,
+) -> Result<Option<Offset>, Fault> {
+    let node = &commands.node;
+    let mut missed = not_erased(commands, listed.own.union(&listed.inherited).collect()).await?;
+    // Another member may have listed an erasure that this node has not applied yet.
+    if !missed.is_empty() {
+        node.confirmed_head(node.limits.start_wait).await?;
+        missed = not_erased(commands, missed).await?;
+    }
+    if missed.is_empty() {
+        return Ok(None);
+    }
+
+    let before_erasures = node.journal.applied().get();
+    let dir = backups.dir().display();
+    // The hold comes first, since nothing shows the loss once the erasures are repeated.
+    if missed.iter().any(|id| listed.own.contains(*id)) {
+        let cause = format!(
+            "this journal has gone back, as on an older copy of its data: it lacked erasures that the backups in \
+             {dir} list, and has repeated them"
+        );
+        hold::impose(commands, &cause).await?;
+    }
+    for id in &missed {
+        erase_stored(commands, id, "erased again, as the backups list").await?;
+    }
+    tracing::warn!(count = missed.len(), %dir, "repeated the erasures of people that the backups list");
+    Ok(Some(before_erasures))
+}
+
+/// Returns the people among `ids` whom the journal has not erased.
+async fn not_erased<'a>(
+    commands: &Commands,
+    ids: Vec<&'a String>,
+) -> Result<Vec<&'a String>, Fault> {
+    let mut missed = Vec::new();
     for id in ids {
-        if let RecordedPerson::Known { .. } = commands.people.recorded_person(id).await? {
-            with_keys.push(id);
+        if !matches!(commands.people.recorded_person(id).await?, RecordedPerson::Erased) {
+            missed.push(id);
         }
     }
-    Ok(with_keys)
+    Ok(missed)
 }
 
 /// The fault for a list of erased people that cannot be read or removed.

@@ -6,7 +6,7 @@
 //! So a background task watches the journal for erasures, and *lists* them: it adds them to the list in each backup
 //! directory that this node knows. In this file, a *directory* may also be a bucket.
 //!
-//! The task also reports people who are on a list, but whom this journal has not erased.
+//! The task also repeats the erasures that a list has and this journal lacks, if the start could not do so.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use catga_journal::Backups;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 
-use super::erasures::report_missed;
+use super::erasures::{read_listed, repeat_listed};
 use crate::base::error_texts::ANY_PERSON;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
@@ -72,6 +72,8 @@ struct BackupDirectory {
     is_configured: bool,
     /// True once this process has seen or written the list. If the list is missing later, the backups were lost.
     had_list: bool,
+    /// True once the journal is known to have the erasures of the list.
+    is_compared: bool,
 }
 
 /// Why the erasures could not be listed in a directory.
@@ -79,6 +81,8 @@ enum ListingError {
     /// The directory has no backups. It may be a volume that is not mounted yet, or belong to a node that makes no
     /// backups.
     NoBackupsYet,
+    /// The journal has nothing to list, but could not be compared with the list yet.
+    NotCompared,
     /// Any other reason, in words for an operator.
     Failed(String),
 }
@@ -99,6 +103,7 @@ impl LaterErasures {
             is_configured,
             // If the directory is not configured, a backup was just made there, and has written the list.
             had_list: !is_configured,
+            is_compared: false,
         };
 
         let mut running = self.0.lock();
@@ -144,6 +149,7 @@ impl ErasureLister {
             let known = directories.remove(index);
             directory.is_configured |= known.is_configured;
             directory.had_list |= known.had_list;
+            directory.is_compared = known.is_compared;
             directory.listed_upto = known.listed_upto;
         }
         directories.push(directory);
@@ -179,6 +185,7 @@ impl ErasureLister {
                 let is_finding =
                     directory.is_configured && matches!(error, ListingError::Failed(_));
                 let why = match error {
+                    ListingError::NotCompared => continue,
                     ListingError::NoBackupsYet => "it has no backups yet".to_owned(),
                     ListingError::Failed(why) => why,
                 };
@@ -244,35 +251,37 @@ impl ErasureLister {
         let list_owner =
             backups.list_erased_since(&files, node.name.as_str(), (journal, last_erasure)).await;
         if let Ok(Some(incarnation)) = list_owner {
-            // Report the people who are on the list, but whom this journal has not erased. This runs in two cases:
-            // - Once for a configured directory, when this process first sees its list. A backup that this process
-            //   makes there sets `had_list`, so this case never applies after such a backup, nor to an unconfigured
-            //   directory.
-            // - In every round while another journal owns the list. This journal may have been restored from that one,
-            //   which may still be running and erasing people.
-            if !directory.had_list || incarnation != journal.incarnation() {
-                report_missed(&self.commands, backups).await.map_err(|fault| failed(&fault))?;
+            // While another journal owns the list, this one may have been restored from it, and it may still erase people.
+            let is_due = !directory.is_compared || incarnation != journal.incarnation();
+            if directory.is_configured && is_due {
+                let listed = read_listed(&node.host, &node.journal, backups).await;
+                let listed = listed.map_err(|error| failed(&error))?;
+                let repeated = repeat_listed(&self.commands, backups, &listed).await;
+                repeated.map_err(|fault| failed(&fault))?;
             }
             // `directory` is only a clone, so update the entry in `self.directories`, unless it was removed meanwhile.
             let mut directories = self.directories.lock();
             let known = directories.iter_mut().find(|known| known.backups.dir() == backups.dir());
             if let Some(known) = known {
                 known.had_list = true;
+                known.is_compared |= directory.is_configured;
                 if incarnation == journal.incarnation() {
                     known.listed_upto = last_erasure;
                 }
             }
         }
 
-        // A journal without erasures has nothing to list, so the state of the directory does not matter.
+        // A journal without erasures has nothing to list, but may lack those of a list that appears later.
         if last_erasure == Offset::ZERO {
-            return Ok(());
+            let is_compared = directory.is_compared || matches!(list_owner, Ok(Some(_)));
+            let is_due = directory.is_configured && !is_compared;
+            return if is_due { Err(ListingError::NotCompared) } else { Ok(()) };
         }
         match list_owner {
             Ok(Some(incarnation)) if incarnation == journal.incarnation() => Ok(()),
             Ok(Some(_)) => Err(failed(
-                &"its last backup is of another journal, as after a restore; unless this is a copy, make a backup, \
-                  on a node without CATGA_HOLD_JOBS",
+                &"its last backup is of another journal, as after a restore; unless this is a copy, run `resume` and \
+                  `backup`, on a node without CATGA_HOLD_JOBS",
             )),
             Ok(None) if directory.had_list => {
                 Err(failed(&"it has lost its backups; mount its volume again, or make a backup"))

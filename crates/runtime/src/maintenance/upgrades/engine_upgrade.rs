@@ -96,7 +96,17 @@ impl EngineUpgrade {
 
         for member in peers.members() {
             if member.state == MemberState::Unreachable && member.name != node.name {
-                self.commit(Directive::CloseSession { node: member.name.to_string() }).await;
+                // A failure fails the start. The restore point stays, so the next start tries again.
+                let directive = Directive::CloseSession { node: member.name.to_string() };
+                let verdict =
+                    own_effect::commit(&self.0, Writes::default(), Some(directive)).await?;
+                if !matches!(verdict, Verdict::Counted { .. }) {
+                    let name = member.name;
+                    let message = format!(
+                        "cannot close the session of {name}: {verdict:?}; start this node again"
+                    );
+                    return Err(Fault::new(FaultCode::Starting, message));
+                }
             }
         }
         Ok(())

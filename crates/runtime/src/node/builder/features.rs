@@ -76,25 +76,25 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     ///
     /// Give all nodes the same directory or bucket, and limit the age of the backups with [`Backups::keep_for`].
     ///
-    /// If a backup fails, the node reports the finding `backups-failing`. It reports the same finding if the directory
-    /// has only backups of other journals, until [`Node::backup`] has added a backup of this journal.
+    /// If a backup fails, the node reports the finding `backups-failing`. A node that shuts down makes a last backup.
     ///
-    /// If `into` has backups and no node has data, [`start`](Self::start) waits for ever and logs why; see
-    /// [`found_anyway`](Self::found_anyway).
+    /// The node serves only if its journal continues these backups; see [`found_anyway`](Self::found_anyway). Without a
+    /// journal, [`start`](Self::start) waits and logs why, until `into` exists and has no backups. So create the
+    /// directory before the first start.
     #[must_use]
     pub fn backup_every(mut self, every: Duration, into: impl Into<Backups>) -> Self {
         self.options.backups = Some(BackupSchedule { into: into.into(), every });
         self
     }
 
-    /// Lets nodes without data create ("found") an empty journal, even if the store for their
-    /// [scheduled backups](Self::backup_every) already contains backups, or cannot be read. The setting
-    /// `backup.found_anyway` (`BACKUP_FOUND_ANYWAY`) overrides this option.
+    /// Lets the node serve although its journal does not continue its backups: the journal is new, is an older copy, or
+    /// was replaced by a restore. The setting `backup.found_anyway` (`BACKUP_FOUND_ANYWAY`) overrides this option.
     ///
-    /// The new journal knows no earlier idempotency key, so a command that a client retries runs again.
+    /// The journal lacks commands and their idempotency keys, so a command that a client retries runs again. Unless the
+    /// journal is new, its background work waits for [`Node::resume_restored`].
     ///
-    /// Give the option to all nodes, and only for one start. While it is set, a node with scheduled backups reports the
-    /// finding `founds-anyway`, since the next loss of all disks would go unnoticed.
+    /// Give the option to all nodes. It counts for one start, and again only after a start without it. So an option that
+    /// is forgotten in a deployment hides no later loss.
     #[must_use]
     pub fn found_anyway(mut self) -> Self {
         self.options.founds_anyway = true;

@@ -9,12 +9,11 @@ use catga_config::{SETTINGS, Settings};
 use catga_core::{Layer, NodeName};
 use catga_host::Environment;
 
-use super::assembly::Assembly;
 use super::{AnyBackend, Builder, UntypedBuilder};
 use crate::base::limits::add_origins;
 use crate::maintenance::backups::BackupSchedule;
 use crate::node::durability::Durability;
-use crate::{Backend, FindingCode, StartFault};
+use crate::{Backend, Backups, StartFault};
 
 /// The settings that a configuration can override before a node starts.
 #[derive(Debug)]
@@ -108,7 +107,7 @@ impl UntypedBuilder {
 
     /// Combines the program's schedule of backups with the settings, and tells the backend about the result.
     fn apply_backup_settings(&mut self, settings: Option<&Settings>, faults: &mut Vec<StartFault>) {
-        let Self { options, backend, steps } = self;
+        let Self { options, backend, .. } = self;
         let backup_settings = match (settings, &options.backups) {
             (Some(settings), _) => settings.backup.clone(),
             // With neither a configuration nor a schedule in code, read the backup settings from the environment. A
@@ -122,39 +121,32 @@ impl UntypedBuilder {
             Err(fault) => faults.push(fault),
         }
 
-        let Some(schedule) = &options.backups else { return };
-        backend.set_backups(&schedule.into);
-
-        // Nodes that have backups but no data have probably lost their disks. They must not begin with an empty journal
-        // unless an operator insists.
+        let backups = match (&options.backups, backup_settings.dir.get()) {
+            (Some(schedule), _) => {
+                backend.set_backups(&schedule.into);
+                schedule.into.clone()
+            }
+            (None, Ok(Some(dir))) => Backups::new(dir),
+            // A server reports an invalid directory.
+            (None, _) => return,
+        };
         if let Err(fault) = assign_found_anyway(settings, &mut options.founds_anyway) {
             faults.push(fault);
         }
-        if options.founds_anyway {
-            steps.push(Box::new(report_found_anyway));
-        } else {
-            backend.forbid_founding_beside(&schedule.into);
-        }
+        let backups = backups.insisting(options.founds_anyway);
+        backend.forbid_founding_beside(&backups);
+        options.continued_backups = Some(backups);
     }
 }
 
 /// Overwrites `option` with the setting `backup.found_anyway`, if that is set.
 ///
 /// A node without a configuration reads BACKUP_FOUND_ANYWAY from the environment. The variable must work there too,
-/// since a node that refuses to create an empty journal names it in its log as the way out.
+/// since a node that refuses to serve names it in its log as the way out.
 fn assign_found_anyway(settings: Option<&Settings>, option: &mut bool) -> Result<(), StartFault> {
     let assigned = match settings {
         Some(settings) => settings.backup.found_anyway.assign(option),
         None => SETTINGS.backup.read(&Environment::of_process()).found_anyway.assign(option),
     };
     assigned.map_err(StartFault::from)
-}
-
-/// Adds the finding `founds-anyway`. The option is needed for only one start, and operators easily forget to remove it
-/// from their deployment.
-fn report_found_anyway(assembly: &mut Assembly) {
-    let message = "`backup.found_anyway` (BACKUP_FOUND_ANYWAY) is set, so nodes that lose all their data begin \
-                   empty beside their backups, and retried commands run again; remove it once the journal exists";
-    let finding = FindingCode::FoundsAnyway.finding(message);
-    assembly.checks.add(Arc::new(move || Some(vec![finding.clone()])));
 }

@@ -16,6 +16,7 @@ use super::{Builder, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_hold_requested;
 use crate::leases::singleton::Singleton;
+use crate::maintenance::backups::BackupGate;
 use crate::maintenance::rehearsal::rehearse;
 use crate::node::durability::Durability;
 use crate::node::start::{Starting, journal_fault};
@@ -217,7 +218,9 @@ impl UntypedBuilder {
         parts.is_balanced |= options.is_balanced;
 
         let durability = Durability::new(options.durability_min, &*host, parts.data_dir.as_deref());
-        let Options { limits, saga_id_salt, backups, .. } = options;
+        let Options { limits, saga_id_salt, backups, continued_backups, .. } = options;
+        let backup_gate =
+            continued_backups.map(|backups| BackupGate::new(host.clone(), &parts, backups));
         Ok(Starting {
             name,
             host,
@@ -227,6 +230,7 @@ impl UntypedBuilder {
             durability,
             saga_id_salt,
             backups,
+            backup_gate,
             assembly,
             parts,
             tasks: Vec::new(),

@@ -16,7 +16,17 @@ use crate::{Node, StartError, applications};
 
 impl Starting {
     pub(super) async fn launch(self, resumed: Resumed) -> Result<Node, StartError> {
-        let Self { host, is_held, durability, backups, mut assembly, parts, mut tasks, .. } = self;
+        let Self {
+            host,
+            is_held,
+            durability,
+            backups,
+            backup_gate,
+            mut assembly,
+            parts,
+            mut tasks,
+            ..
+        } = self;
         let Resumed { commands, is_current, now, last_reading, stored_views, hashing } = resumed;
         tasks.extend(Box::pin(record_release(&commands)).await);
         let shard = assembly.shard.take();
@@ -60,8 +70,8 @@ impl Starting {
         start_jobs(&node, last_reading, checkpointer.as_ref()).await;
         let tasks = applications::start(&node.0).await;
         node.0.tasks.lock().extend(tasks);
-        if let Some(schedule) = backups {
-            let task = node.0.backups.start(schedule);
+        if let Some(gate) = backup_gate {
+            let task = node.0.backups.start(gate, backups);
             node.0.tasks.lock().push(task);
         }
         if let Some(checkpointer) = checkpointer {

@@ -12,6 +12,7 @@ use super::{Starting, journal_fault};
 use crate::applications::module_move::{check_not_handed_over, note_former_program};
 use crate::applications::shards::identity;
 use crate::command::Commands;
+use crate::maintenance::backups::Comparison;
 use crate::maintenance::people::{check_root_keys, erase_again};
 use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
 use crate::views::copies::Recovery;
@@ -25,9 +26,18 @@ pub(super) struct Restored {
 }
 
 impl Starting {
+    /// Fails if the journal does not continue its backups. This precedes all writes, also those to the tables.
+    pub(super) async fn compare_with_backups(&mut self) -> Result<Option<Comparison>, StartError> {
+        let Some(gate) = &self.backup_gate else { return Ok(None) };
+        gate.admit(self.parts.data_dir.as_deref(), self.limits.start_wait)
+            .await
+            .map_err(journal_fault)
+    }
+
     pub(super) async fn restore(
         &mut self,
         commands: &Arc<Commands>,
+        compared: Option<Comparison>,
     ) -> Result<Restored, StartError> {
         let wiring = &self.assembly.wiring;
         let recovery = Recovery::new(
@@ -46,7 +56,11 @@ impl Starting {
             adopted.map_err(StartError::new)?;
         }
 
-        let before_erasures = self.prepare_journal(commands).await.map_err(journal_fault)?;
+        let mut before_erasures = self.prepare_journal(commands).await.map_err(journal_fault)?;
+        if let Some((gate, comparison)) = self.backup_gate.as_ref().zip(compared) {
+            let before_listed = Box::pin(gate.complete(commands, comparison)).await;
+            before_erasures = before_erasures.or(before_listed.map_err(journal_fault)?);
+        }
         if commands.releases.outdated().is_none() {
             Box::pin(self.check_indexes_and_imports(commands)).await?;
         }

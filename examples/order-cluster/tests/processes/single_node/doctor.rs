@@ -68,9 +68,10 @@ fn an_unusable_backup_directory_is_a_warning() {
     let mut doctor = doctor(PROGRAM, dir.path());
     expect(doctor.args(SINGLE).env("BACKUP_DIR", "./data/"), 0, "is the data directory");
     expect(doctor.env("BACKUP_DIR", "data/backups"), 0, "would be lost with it");
-    expect(doctor.env("BACKUP_DIR", "backups"), 0, "ok       backups");
+    expect(doctor.env("BACKUP_DIR", "backups"), 0, "a first start waits");
     let backups = dir.path().join("backups");
     fs::create_dir(&backups).expect("doctor has not created it");
+    expect(&mut doctor, 0, "ok       backups");
     fs::write(backups.join("README"), "").expect("written");
     expect(&mut doctor, 0, "`README`");
     let log = run_with("BACKUP_DIR", &backups);
@@ -155,6 +156,7 @@ fn advice_about_data_fits_the_command() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("data");
     let backups = dir.path().join("backups");
+    fs::create_dir_all(&backups).expect("created");
     let of_data = data.to_string_lossy();
     let of_backups = backups.to_string_lossy();
     let program =

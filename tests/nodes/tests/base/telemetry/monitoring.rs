@@ -54,6 +54,8 @@ fn the_dashboard_and_the_alerts_fit_the_page_of_a_node() {
             .register_check(|| Some(vec![Finding::new("shelf-empty", "")]));
         let backed_up = catga_tests::shop::shop().backup_every(Duration::from_secs(60), "/backups");
         let other = TestCluster::on_raft(&host, 6, 1);
+        let files = catga_host::Host::files(&**other.host(0));
+        files.create_dir("/backups".as_ref()).await.expect("created");
         let backed_up = other.start_alone(0, backed_up).await.expect("it starts");
         traced.metrics(traced.leader()).await + &backed_up.metrics_text()
     });

@@ -245,7 +245,7 @@ fn a_restore_ends_the_running_journal_and_new_nodes_get_the_state_of_the_backup(
         assert_eq!(second.send(add("a")).await, Ok(1));
         first.shutdown().await;
 
-        let servers = cluster.connect(0, "operator");
+        let servers = cluster.connect(0, "operator").replace_journal(second.position().incarnation);
         let machine: Arc<dyn Host> = cluster.host(0).clone();
         restore_to_on(&machine, servers, "/backups", Which::Latest, "/restored", "node1")
             .await

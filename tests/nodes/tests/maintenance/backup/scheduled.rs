@@ -121,31 +121,6 @@ fn a_hanging_bucket_is_a_finding_and_delays_nothing() {
 }
 
 #[test]
-fn another_journal_adds_no_backups_until_an_operator_makes_one() {
-    run(1, async |test| {
-        let (mut cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
-        let lost = cluster.start_alone(0, bucket.shop()).await.expect("it starts");
-        order(&lost, "alice").await;
-        bucket.pass(1).await;
-        let good = bucket.newest();
-        cluster.wipe(0).await;
-        let empty = cluster.start_alone(0, bucket.shop().found_anyway()).await.expect("it starts");
-        for _ in 0..5 {
-            order(&empty, "bob").await;
-        }
-        bucket.pass(3).await;
-        assert_eq!(bucket.newest(), good);
-        assert!(failure(&empty).contains("of another journal"), "{}", failure(&empty));
-        assert!(!empty.metrics_text().contains("catga_backups_failed_total 0"));
-
-        empty.backup(empty.scheduled_backups().expect("a schedule")).await.expect("a backup");
-        order(&empty, "bob").await;
-        bucket.pass(1).await;
-        assert_eq!((&*failure(&empty), bucket.newest().position), ("", empty.position()));
-    });
-}
-
-#[test]
 fn a_rehearsal_stops_no_backups_of_production() {
     run(1, async |test| {
         let cluster = TestCluster::on_raft(&test, 1, 2);
@@ -156,8 +131,7 @@ fn a_rehearsal_stops_no_backups_of_production() {
         let trial = bucket.start_restored(&cluster).await;
         bucket.pass(1).await;
         let advice = failure(&trial);
-        let (first, _) = advice.split_once("run `backup` once").expect(&advice);
-        assert!(!first.contains("stop them"), "{advice}");
+        assert!(advice.contains("run `resume`"), "{advice}");
         trial.backup(bucket.1.clone()).await.expect("a backup");
         trial.shutdown().await;
 
@@ -171,8 +145,6 @@ fn a_rehearsal_stops_no_backups_of_production() {
         bucket.pass(1).await;
         assert_eq!(bucket.newest().position, production.position());
         assert_eq!(failure(&production), "");
-        let findings = production.health().findings;
-        assert!(findings.iter().any(|finding| finding.code == "backups-shared"), "{findings:?}");
     });
 }
 
@@ -219,34 +191,6 @@ fn a_restored_journal_removes_former_backups_only_after_it_is_resumed() {
             let backups = bucket.1.list(&test.files()).expect("backups");
             assert_eq!(backups.contains_key(&former), !is_resumed);
         }
-    });
-}
-
-#[test]
-fn an_older_copy_of_the_data_directory_adds_no_backups() {
-    run(1, async |test| {
-        let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 1), Bucket::new(&test));
-        cluster.start_alone(0, shop()).await.expect("it starts").shutdown().await;
-        let (disk, copy) =
-            (cluster.host(0).disk(), DirectoryObjects::new(cluster.host(0).files(), "/copy"));
-        for path in disk.paths().iter().filter(|path| !path.starts_with("/data/reserve")) {
-            if let (Ok(name), Ok(bytes)) = (path.strip_prefix("/data"), disk.contents(path)) {
-                copy.put(&name.to_string_lossy(), bytes.into()).await.expect("copied");
-            }
-        }
-        let mut newest = Vec::new();
-        for (dir, orders) in [("/data", 10), ("/copy", 20)] {
-            let node = cluster.assign(0, bucket.shop()).data_dir(dir).start().await.expect(dir);
-            bucket.pass(0).await;
-            for _ in 0..orders {
-                order(&node, "alice").await;
-            }
-            bucket.pass(2).await;
-            assert_eq!(failure(&node).contains("an older copy"), dir == "/copy");
-            newest.push(bucket.newest());
-            node.shutdown().await;
-        }
-        assert_eq!(newest[0], newest[1]);
     });
 }
 
@@ -301,6 +245,7 @@ fn backups_in_a_directory_allow_no_cut() {
     run(1, async |test| {
         let mut cluster = TestCluster::on_server(&test, 1, 1);
         let directory = Bucket(test.clone(), Backups::new("/backups"));
+        cluster.host(0).files().create_dir("/backups".as_ref()).await.expect("created");
         let node = start_cutting(&cluster, &directory).await.expect("it starts");
         let first = cluster.server().ends().first;
         for _ in 0..50 {

@@ -61,28 +61,27 @@ fn erased(host: &VirtualHost, backups: &Backups) -> Vec<String> {
 }
 
 #[test]
-fn a_copy_that_has_outgrown_the_newest_backup_adds_none_until_an_operator_does() {
+fn a_copy_that_makes_a_backup_does_not_stop_its_running_original() {
     for store in stores() {
         run(1, async |host| {
             let backups = store(&host);
             back_up_and_copy(&host, &backups).await;
-            let original = start_in(&host, shop(), "/data").await;
-            rename_often(&original, 5).await;
-            let good = original.backup(backups.clone()).await.expect("a backup");
-            original.shutdown().await;
+            let original = shop().backup_every(EVERY, backups.clone());
+            let original = start_in(&host, original, "/data").await;
+            host.advance(EVERY).await;
             let copy = start_in(&host, shop(), "/copy").await;
             rename_often(&copy, 10).await;
+            let foreign = copy.backup(backups.clone()).await.expect("a backup");
             copy.shutdown().await;
 
-            let copy = start_in(&host, shop().backup_every(EVERY, backups.clone()), "/copy").await;
             let newest = || backups.newest(&host.files()).expect("readable").expect("a backup");
-            let is_reported = || copy.health().degraded.concat().contains("an older copy");
+            let is_reported = || original.health().degraded.concat().contains("another copy");
             host.advance(EVERY * 3).await;
-            assert_eq!((newest(), is_reported()), (good, true));
-            copy.backup(backups.clone()).await.expect("a backup");
-            rename_often(&copy, 1).await;
+            assert_eq!((newest(), is_reported()), (foreign, true));
+            original.backup(backups.clone()).await.expect("a backup");
+            rename_often(&original, 1).await;
             host.advance(EVERY * 3).await;
-            assert_eq!((newest().position, is_reported()), (copy.position(), false));
+            assert_eq!((newest().position, is_reported()), (original.position(), false));
         });
     }
 }
@@ -131,14 +130,7 @@ fn a_copy_that_continues_the_newest_backup_lists_its_erasures_without_another() 
 }
 
 #[test]
-fn a_rehearsal_with_held_jobs_erases_no_person_of_production() {
-    // Nodes read this variable only from their process.
-    if std::env::var_os("CATGA_HOLD_JOBS").is_none() {
-        let mut test = std::process::Command::new(std::env::current_exe().expect("this program"));
-        test.arg("a_rehearsal_with_held_jobs_erases_no_person").env("CATGA_HOLD_JOBS", "true");
-        assert!(test.status().expect("it runs").success());
-        return;
-    }
+fn a_rehearsal_erases_no_person_of_production() {
     for store in stores() {
         run(1, async |host| {
             let backups = store(&host);

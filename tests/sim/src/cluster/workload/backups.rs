@@ -94,7 +94,8 @@ pub(super) async fn restore_one(
     let which = Which::Number(backup.number);
     let restored = match (deployment.log, &deployment.bucket) {
         (Log::Server, _) => {
-            let servers = deployment.servers(&host, &name);
+            let servers =
+                deployment.servers(&host, &name).replace_journal(backup.position.incarnation);
             let restored = restore_to_on(&host, servers, dir, which, RESTORED, name);
             Box::pin(restored).await.map(drop).map_err(|fault| fault.to_string())
         }

@@ -140,6 +140,7 @@ impl BackupStore {
             holds_jobs: self.options.holds_jobs,
             bookmark: origin.bookmark.clone(),
             stamp: origin.stamp,
+            family: self.options.family,
         }
     }
 
@@ -195,8 +196,9 @@ impl BackupStore {
             return Ok(Some(newest));
         }
         // A stalled node must not hide a backup that has overtaken it.
-        let is_ahead = newest.at >= origin.begun && newest.manifest.offset() > manifest.offset();
-        if is_ahead && !self.is_directory() {
+        let has_overtaken = newest.at >= origin.begun && !self.is_directory();
+        let is_ahead = newest.manifest.offset() > manifest.offset();
+        if is_ahead && (has_overtaken || self.options.only_advances) {
             return Err(self.in_use());
         }
         Ok(Some(newest))

@@ -29,11 +29,14 @@ pub struct Backup {
     pub attached: Vec<String>,
     /// The views that it neither has nor can rebuild.
     pub lacking: Vec<String>,
-    /// True if its node ran with `CATGA_HOLD_JOBS`, as a rehearsal's copy does.
+    /// True if its node ran no jobs, as a rehearsal's copy does: before `resume`, or with `CATGA_HOLD_JOBS`.
     pub holds_jobs: bool,
     /// The [stamp](crate::Journal::stamp) of its last effect, if it has recorded one.
     #[doc(hidden)]
     pub stamp: Option<u64>,
+    /// The [family](super::Ancestry::family) of its journal, if it has recorded that.
+    #[doc(hidden)]
+    pub family: Option<u64>,
 }
 
 /// Selects a backup in a directory.

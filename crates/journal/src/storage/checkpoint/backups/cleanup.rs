@@ -9,11 +9,18 @@ use super::{BackupError, sweep};
 
 pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
+/// Without a limit, the time for which backups stay once people are erased. Older backups have their keys.
+const KEPT_WITH_ERASURES: Duration = Duration::from_hours(30 * 24);
+
 /// Which backups stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keep {
     Newest(usize),
     For(Duration),
+}
+
+impl Keep {
+    pub(super) const ALL: Self = Self::Newest(usize::MAX);
 }
 
 impl AddedBackup {
@@ -22,7 +29,7 @@ impl AddedBackup {
         let incarnation = self.backup.position.incarnation;
         let mut own = if store.options.is_thinned { self.thinned_out() } else { Vec::new() };
         let mut of_former = Vec::new();
-        match store.options.keep {
+        match store.options.keep.or_else(|| self.default_limit()) {
             Some(Keep::Newest(count)) => own = self.beyond(count),
             Some(Keep::For(age)) => {
                 let expiry = Expiry::new(&self.catalog, self.backup.at, age);
@@ -40,6 +47,15 @@ impl AddedBackup {
         // Former journals go first, since the oldest backups of this one prove for how long they have been silent.
         self.remove(store, of_former).await?;
         self.remove(store, own).await
+    }
+
+    /// Limits the age once an erasure is older than that limit, so that the first erasure removes no backup at once.
+    fn default_limit(&self) -> Option<Keep> {
+        let incarnation = self.backup.position.incarnation;
+        let first = self.catalog.of_journal(incarnation).rfind(|entry| entry.erased > 0)?;
+        let expiry = Expiry::new(&self.catalog, self.backup.at, KEPT_WITH_ERASURES);
+        let is_due = expiry.of_journal(incarnation).contains(&first.number);
+        is_due.then_some(Keep::For(KEPT_WITH_ERASURES))
     }
 
     /// Removes the backups `numbers`, oldest first, apart from those that are still needed.

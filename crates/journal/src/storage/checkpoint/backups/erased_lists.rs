@@ -5,6 +5,7 @@
 //! those. Racing writers leave two lists, which the next one joins. Readers take both forms, since operators copy
 //! backups between directories and buckets.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 use super::erased_people::{ERASED_PEOPLE, is_of_node};
 use super::store::{BackupStore, ERASED};
-use super::{BackupError, Backups, ErasedPeople};
+use super::{Ancestry, BackupError, Backups, ErasedPeople};
 use crate::Journal;
 use crate::storage::segment::{FileKind, SegmentError};
 
@@ -67,11 +68,68 @@ impl Backups {
         Ok(incarnation)
     }
 
-    /// As [`ErasedPeople::read_with_later`], also for a bucket. It blocks.
+    /// The people whom the lists show as erased in `journal`, or in one that it was restored from. It blocks.
+    ///
+    /// A corrupt list is left out: `verify` reports it, and the journal writes it again.
     #[doc(hidden)]
-    pub fn erased_with_later(&self, files: &Arc<dyn Files>) -> Result<ErasedPeople, SegmentError> {
+    pub async fn erasures_of(
+        &self,
+        files: &Arc<dyn Files>,
+        journal: &dyn Journal,
+        ancestry: &Ancestry,
+    ) -> Result<ListedErasures, BackupError> {
         let store = BackupStore::new(files, self)?;
-        with_lists_of_nodes(&store, read(&store)?)
+        let names = match store.names() {
+            Err(error) if error.is_not_found() => return Ok(ListedErasures::default()),
+            names => names?,
+        };
+        let mut listed = ListedErasures::default();
+        // This list may also have the people of other services. So a person without an origin counts only if the list
+        // is this journal's, and covers effects that the journal has lost.
+        let common = Lists::read(&store)?.people;
+        let covered = common.upto(ancestry.incarnation);
+        let common = common.checked(journal).await?;
+        let is_ahead = common.upto(ancestry.incarnation) < covered;
+        listed.add(common, is_ahead.then_some(ancestry.incarnation), ancestry);
+
+        for name in names.iter().filter(|name| is_of_node(name)) {
+            let list = match read_one(&store, name) {
+                Err(error) if error.is_corruption() => continue,
+                list => list?.unwrap_or_default(),
+            };
+            let writer = list.position.0;
+            listed.add(list, Some(writer), ancestry);
+        }
+        Ok(listed)
+    }
+}
+
+/// The people whom a journal must have erased.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ListedErasures {
+    /// Those that it has erased itself. If it lacks such an erasure, it has gone back.
+    pub own: BTreeSet<String>,
+    /// Those that the journals before its restores have erased.
+    pub inherited: BTreeSet<String>,
+}
+
+impl ListedErasures {
+    /// `unnamed` is the journal that has erased the people without an origin, if that is known.
+    fn add(&mut self, list: ErasedPeople, unnamed: Option<u64>, ancestry: &Ancestry) {
+        for (id, origins) in list.ids {
+            for origin in origins {
+                match origin.map(|origin| origin.incarnation).or(unnamed) {
+                    Some(eraser) if eraser == ancestry.incarnation => {
+                        _ = self.own.insert(id.clone())
+                    }
+                    Some(eraser) if ancestry.includes(eraser) => {
+                        _ = self.inherited.insert(id.clone())
+                    }
+                    _ => {}
+                }
+            }
+        }
     }
 }
 
@@ -115,7 +173,8 @@ impl Lists {
         match read_one(store, &name) {
             Ok(None) => return Ok(false),
             Ok(Some(list)) => {
-                self.people.extend(list.ids, list.position);
+                self.people.add_all(&list);
+                self.people.position = list.position;
                 self.people.stamp = list.stamp;
             }
             Err(error) if error.is_corruption() => self.corrupt = Some(error),
@@ -156,7 +215,7 @@ pub(super) fn with_lists_of_nodes(
     mut people: ErasedPeople,
 ) -> Result<ErasedPeople, SegmentError> {
     for name in store.names()?.iter().filter(|name| is_of_node(name)) {
-        people.ids.extend(read_one(store, name)?.unwrap_or_default().ids);
+        people.add_all(&read_one(store, name)?.unwrap_or_default());
     }
     Ok(people)
 }
@@ -171,7 +230,7 @@ pub(super) async fn merge(
         return Ok(read(store).map_or(0, |list| list.count()));
     }
     let former = Lists::read(store)?;
-    people.ids.extend(former.people.ids.iter().cloned());
+    people.add_all(&former.people);
     match &former.corrupt {
         Some(error) => {
             tracing::warn!(%error, "the list of erased people is corrupt: making it again")

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use prost::Message;
 use crate::storage::segment::{
     AtPath, FileKind, SegmentError, read_whole, remove_if_found, write_whole,
 };
-use crate::{BackupError, Filter, Journal};
+use crate::{Ancestry, BackupError, Filter, Journal};
 
 /// The name of the list, in a directory of backups and in a restored data directory.
 pub(super) const ERASED_PEOPLE: &str = "erased-people";
@@ -31,7 +31,27 @@ pub struct ErasedPeople {
     pub(super) position: (u64, Offset),
     /// The [stamp](Journal::stamp) of the effect at that offset.
     pub(super) stamp: Option<u64>,
-    pub(super) ids: BTreeSet<String>,
+    /// Each person, with the journals that have erased that person. `None` is a journal that the list does not name.
+    pub(super) ids: BTreeMap<String, BTreeSet<Option<Origin>>>,
+}
+
+/// A journal in which people were erased.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub(super) struct Origin {
+    /// See [`Ancestry::family`].
+    #[prost(fixed64, tag = "1")]
+    pub(super) family: u64,
+    #[prost(fixed64, tag = "2")]
+    pub(super) incarnation: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct GroupMessage {
+    #[prost(message, optional, tag = "1")]
+    origin: Option<Origin>,
+    /// Indexes into the ids of the list.
+    #[prost(uint64, repeated, tag = "2")]
+    people: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -44,6 +64,9 @@ struct ListMessage {
     ids: Vec<String>,
     #[prost(fixed64, optional, tag = "4")]
     stamp: Option<u64>,
+    /// A person who is in no group has no known origin.
+    #[prost(message, repeated, tag = "5")]
+    groups: Vec<GroupMessage>,
 }
 
 impl ErasedPeople {
@@ -124,7 +147,12 @@ impl ErasedPeople {
             later.extend(ids.map(str::to_owned));
             after = page.upto;
         }
-        list.extend(later, (incarnation, after));
+        // A damaged index must not prevent a backup. Every restore repeats an erasure without an origin.
+        let family = Ancestry::read(journal).await.ok().map(|ancestry| ancestry.family());
+        for id in later {
+            list.add(id, family.map(|family| Origin { family, incarnation }));
+        }
+        list.position = (incarnation, after);
         list.stamp = journal.stamp(after)?;
         Ok(list)
     }
@@ -137,19 +165,6 @@ impl ErasedPeople {
         Self::read_file(files, &dir.join(ERASED_PEOPLE))
     }
 
-    /// As [`read`](Self::read), with the erasures that nodes have listed since the last backup.
-    ///
-    /// # Errors
-    /// When a list cannot be read, or is corrupt.
-    #[doc(hidden)]
-    pub fn read_with_later(files: &dyn Files, dir: &Path) -> Result<Self, SegmentError> {
-        let mut list = Self::read(files, dir)?;
-        for name in files.list(dir).at(dir)?.iter().filter(|name| is_of_node(name)) {
-            list.ids.extend(Self::read_file(files, &dir.join(name))?.ids);
-        }
-        Ok(list)
-    }
-
     fn read_file(files: &dyn Files, path: &Path) -> Result<Self, SegmentError> {
         let Some((_, payload)) = read_whole(files, path, FileKind::ErasedPeople)? else {
             return Ok(Self::default());
@@ -158,11 +173,19 @@ impl ErasedPeople {
     }
 
     pub(super) fn decode(payload: Bytes, path: &Path) -> Result<Self, SegmentError> {
-        let path = path.to_owned();
-        let list = ListMessage::decode(payload)
-            .map_err(|_| SegmentError::Foreign { path, what: "cannot decode the list" })?;
+        let undecodable = || SegmentError::foreign(path, "cannot decode the list");
+        let list = ListMessage::decode(payload).map_err(|_| undecodable())?;
         let mut people = Self::default();
-        people.extend(list.ids, (list.incarnation, Offset(list.offset)));
+        for group in list.groups {
+            for index in group.people {
+                let id = usize::try_from(index).ok().and_then(|index| list.ids.get(index));
+                people.add(id.ok_or_else(undecodable)?.clone(), group.origin);
+            }
+        }
+        for id in list.ids {
+            people.ids.entry(id).or_insert_with(|| BTreeSet::from([None]));
+        }
+        people.position = (list.incarnation, Offset(list.offset));
         people.stamp = list.stamp;
         Ok(people)
     }
@@ -203,8 +226,17 @@ impl ErasedPeople {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let (incarnation, offset) = self.position;
-        let ids = self.ids.iter().cloned().collect();
-        ListMessage { incarnation, offset: offset.0, ids, stamp: self.stamp }.encode_to_vec()
+        let ids = self.ids.keys().cloned().collect();
+        let mut groups = BTreeMap::<Option<Origin>, Vec<u64>>::new();
+        for (index, origins) in (0..).zip(self.ids.values()) {
+            for origin in origins {
+                groups.entry(*origin).or_default().push(index);
+            }
+        }
+        let groups =
+            groups.into_iter().map(|(origin, people)| GroupMessage { origin, people }).collect();
+        ListMessage { incarnation, offset: offset.0, ids, stamp: self.stamp, groups }
+            .encode_to_vec()
     }
 
     /// Removes the list from `dir`.
@@ -223,7 +255,7 @@ impl ErasedPeople {
 
     /// The ids of the people.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
-        self.ids.iter().map(String::as_str)
+        self.ids.keys().map(String::as_str)
     }
 
     /// The number of people.
@@ -236,13 +268,38 @@ impl ErasedPeople {
         if self.position.0 == incarnation { self.position.1 } else { Offset::ZERO }
     }
 
-    /// Adds the erasures in the journal `incarnation` up to the offset `upto`.
+    pub(super) fn add(&mut self, id: String, origin: Option<Origin>) {
+        self.ids.entry(id).or_default().insert(origin);
+    }
+
+    /// Adds the people of `other`, and keeps the position.
+    pub(crate) fn add_all(&mut self, other: &Self) {
+        for (id, origins) in &other.ids {
+            self.ids.entry(id.clone()).or_default().extend(origins);
+        }
+    }
+
+    /// Leaves out the people whom only journals of another `family` have erased. Customer 17 of another service is
+    /// not this one's.
+    pub(super) fn of_family(mut self, family: Option<u64>) -> Self {
+        if let Some(family) = family {
+            self.ids.retain(|_, origins| {
+                origins.retain(|origin| origin.is_none_or(|origin| origin.family == family));
+                !origins.is_empty()
+            });
+        }
+        self
+    }
+
+    /// Adds the erasures in the journal `incarnation` up to the offset `upto`. Every restore repeats them.
     pub fn extend(
         &mut self,
         ids: impl IntoIterator<Item = String>,
         (incarnation, upto): (u64, Offset),
     ) {
-        self.ids.extend(ids);
+        for id in ids {
+            self.add(id, None);
+        }
         if self.position != (incarnation, upto) {
             (self.position, self.stamp) = ((incarnation, upto), None);
         }

@@ -162,7 +162,7 @@ fn offered(backups: &[Backup]) -> String {
             "" => "without a cluster".to_owned(),
             id => format!("of the cluster `{id}`"),
         };
-        let held = if backup.holds_jobs { ", with CATGA_HOLD_JOBS as in a rehearsal" } else { "" };
+        let held = if backup.holds_jobs { ", with held jobs as in a rehearsal" } else { "" };
         format!(
             "\n  --which {number}: made at {at} by node `{node}` {cluster}{held}, up to position {position}"
         )

@@ -1,6 +1,8 @@
 use catga_core::{NodeName, Timestamp};
 use catga_fuzz::{Choices, allocated};
 
+use super::ErasedPeople;
+use super::erased_people::Origin;
 use super::manifest::BackupManifest;
 use super::stored_piece::{PieceKind, StoredPiece};
 use crate::storage::checkpoint::fuzz::formats::manifest;
@@ -28,6 +30,7 @@ fn backup(choices: &mut Choices<'_>) -> BackupManifest {
         holds_jobs: choices.flip(),
         bookmark: choices.flip().then(|| "bookmark".into()),
         stamp: choices.flip().then(|| choices.number()),
+        family: choices.flip().then(|| choices.number()),
     }
 }
 
@@ -45,6 +48,25 @@ fn backup_manifest_round_trips_or_is_rejected() {
             assert!(read.pieces().iter().all(|(_, stored)| !stored.is_empty()));
             assert!(read.stored().all(|it| StoredPiece::of_name(&it.name()) == Some(it)));
             assert_eq!(BackupManifest::decode(1, read.encode().into()), Some(read));
+        }
+    });
+}
+
+#[test]
+fn list_of_erased_people_round_trips_or_is_rejected() {
+    catga_fuzz::target!(1_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let mut list = ErasedPeople::default();
+        for _ in 0..choices.below(8) {
+            let origin = Origin { family: choices.number(), incarnation: choices.number() };
+            list.add(choices.byte().to_string(), choices.flip().then_some(origin));
+        }
+        let decode = |bytes: Vec<u8>| ErasedPeople::decode(bytes.into(), "list".as_ref()).ok();
+        let mut bytes = list.encode();
+        assert_eq!(decode(bytes.clone()), Some(list));
+        choices.change(&mut bytes);
+        if let Some(read) = decode(bytes) {
+            assert_eq!(decode(read.encode()), Some(read));
         }
     });
 }

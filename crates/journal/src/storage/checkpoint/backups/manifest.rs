@@ -34,6 +34,7 @@ pub(crate) struct BackupManifest {
     /// The [stamp](crate::Journal::stamp) of the last effect; none if the stored manifest lacks it.
     pub(super) stamp: Option<u64>,
     pub(super) holds_jobs: bool,
+    pub(super) family: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -69,6 +70,8 @@ struct BackupMessage {
     stamp: Option<u64>,
     #[prost(bool, tag = "15")]
     holds_jobs: bool,
+    #[prost(fixed64, optional, tag = "16")]
+    family: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -110,6 +113,7 @@ impl BackupManifest {
             lacking: self.lacking.clone(),
             stamp: self.stamp,
             holds_jobs: self.holds_jobs,
+            family: self.family,
         }
     }
 
@@ -151,6 +155,7 @@ impl BackupManifest {
             bookmark: self.bookmark.clone(),
             stamp: self.stamp,
             holds_jobs: self.holds_jobs,
+            family: self.family,
         };
         message.encode_to_vec()
     }
@@ -176,6 +181,7 @@ impl BackupManifest {
             holds_jobs: message.holds_jobs,
             bookmark: message.bookmark,
             stamp: message.stamp,
+            family: message.family,
         };
         for file in message.files {
             backup.files.push(decode_pieces(&file.pieces)?);

@@ -27,6 +27,8 @@ pub struct WholeBackup {
     engine: Bytes,
     erased: ErasedPeople,
     of_other_journals: Vec<u64>,
+    /// See [`RestorePoint::known_until_ms`].
+    known_until_ms: u64,
     /// The bytes that were restored, and those of the whole backup.
     progress: (AtomicU64, u64),
     _lock: Option<Lock>,
@@ -53,6 +55,7 @@ impl WholeBackup {
         }
         let engine = engine(&store, &backup_manifest).map_err(|error| one(&path, error))?;
         let of_other_journals = catalog.of_other_journals(backup_manifest.manifest.incarnation);
+        let known_until_ms = catalog.newest_first().map(|entry| entry.at_ms).fold(1, u64::max);
         let erased = erased_people(&store, catalog, &backup_manifest)?;
         let progress = (AtomicU64::new(0), backup_manifest.backup().bytes);
         Ok(Self {
@@ -61,6 +64,7 @@ impl WholeBackup {
             engine,
             erased,
             of_other_journals,
+            known_until_ms,
             progress,
             _lock: lock,
         })
@@ -77,7 +81,7 @@ impl WholeBackup {
         self.backup_manifest.backup()
     }
 
-    /// The people whom the directory lists as erased.
+    /// The people whom the directory lists as erased, apart from those of unrelated journals.
     ///
     /// # Errors
     /// None: the list was read when the backup was verified.
@@ -85,8 +89,7 @@ impl WholeBackup {
         Ok(self.erased.clone())
     }
 
-    /// The numbers of the backups in the directory that are of another journal than this one, oldest first. The
-    /// [erased people](Self::erased_people) include the people erased in those journals.
+    /// The numbers of the backups in the directory that are of another journal than this one, oldest first.
     pub fn of_other_journals(&self) -> &[u64] {
         &self.of_other_journals
     }
@@ -109,7 +112,12 @@ impl WholeBackup {
             self.erased.write(files, dir).await?;
         }
         let end = self.backup().position;
-        let point = RestorePoint { from: end.incarnation, upto: end.offset.0, to: incarnation };
+        let point = RestorePoint {
+            from: end.incarnation,
+            upto: end.offset.0,
+            to: incarnation,
+            known_until_ms: self.known_until_ms,
+        };
         Ok(point.write(files, dir).await?)
     }
 
@@ -240,5 +248,5 @@ fn erased_people(
             later,
         });
     }
-    Ok(erased_lists::with_lists_of_nodes(store, list)?)
+    Ok(erased_lists::with_lists_of_nodes(store, list)?.of_family(backup.family))
 }

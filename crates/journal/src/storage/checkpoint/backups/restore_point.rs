@@ -22,6 +22,9 @@ pub struct RestorePoint {
     /// The incarnation of the restored journal.
     #[prost(fixed64, tag = "3")]
     pub to: u64,
+    /// The time of the latest backup that the directory had at the restore; 0 if the stored point lacks it.
+    #[prost(uint64, tag = "4")]
+    pub known_until_ms: u64,
 }
 
 impl RestorePoint {

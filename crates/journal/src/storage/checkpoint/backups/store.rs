@@ -25,6 +25,8 @@ pub(super) const PIECES: &str = "pieces";
 pub(super) const CATALOG: &str = "catalog";
 pub(super) const ERASED: &str = "erased";
 pub(super) const UNUSED: &str = "unused";
+pub(super) const DECISIONS: &str = "decisions";
+pub(super) const FOUND_ANYWAY: &str = "found-anyway";
 pub(super) const PROBE: &str = "probe";
 
 /// The file that is locked while the directory is in use.
@@ -64,7 +66,7 @@ pub(super) fn file_name(number: u64) -> String {
 /// `.gitkeep`).
 pub(super) fn is_neutral(name: &str) -> bool {
     [PIECES, LOCK, ERASED_PEOPLE, erased_people::UNFINISHED, LOST_AND_FOUND].contains(&name)
-        || [CATALOG, ERASED, UNUSED, PROBE].contains(&name)
+        || [CATALOG, ERASED, UNUSED, PROBE, DECISIONS, FOUND_ANYWAY].contains(&name)
         || name.starts_with(erased_people::OF_NODE)
         || name.starts_with('.')
 }
