@@ -28,6 +28,8 @@ flow('a viewer searches the catalog, and cannot record a profile', async ({ open
   const page = await open('#/catalog', { role: 'viewer' });
   const messages = page.getByRole('table', { name: 'Commands and queries' });
   await messages.getByText('order.place-basket').waitFor();
+  await page.getByRole('table', { name: 'Aggregates' }).getByRole('rowheader').first().waitFor();
+  await page.getByRole('table', { name: 'Events' }).getByText('version 1').first().waitFor();
   await page.getByRole('searchbox', { name: 'Search names' }).fill('SAGA basket');
   await page.getByRole('table', { name: 'Events' }).waitFor({ state: 'detached' });
   assert.deepEqual(await messages.getByRole('rowheader').allInnerTexts(), ['order.place-basket']);
@@ -41,7 +43,8 @@ flow('the map has one box for 100 shards, and names the one that is down', async
   const page = await open('#/performance', { width: 390 });
   const accounts = Array.from({ length: 100 }, (_, number) => `accounts-${number}`);
   const all = accounts.map((application) => ({ application, names: ['account.debit'] }));
-  const json = { messages: [], events: [], imports: all, exports: all, shards: { accounts } };
+  const declared = { aggregates: [], events: [], indexes: [], schedules: [], singletons: [] };
+  const json = { ...declared, messages: [], imports: all, exports: all, shards: { accounts } };
   await page.route('**/cluster/catalog*', (route) =>
     route.fulfill({ json: { ...json, shard: 'accounts-2' } }),
   );

@@ -166,7 +166,7 @@ impl Launcher {
     }
 
     /// Sets the function that adds the services, subscribers, schedules and limits, for a node and for
-    /// `sagas check`. Layers go into a [module](Builder::module). The launcher chooses the name and the backend.
+    /// `check`. Layers go into a [module](Builder::module). The launcher chooses the name and the backend.
     pub fn services(mut self, add: impl Fn(Builder) -> Builder + Send + Sync + 'static) -> Self {
         self.application.services = Arc::new(add);
         self
@@ -204,7 +204,8 @@ impl Launcher {
         self
     }
 
-    /// Sets the types with which the program reads its events, as [`Program::reading`] does.
+    /// Sets the types with which `events check` reads events, as [`Program::reading`] does. Only its option
+    /// `--without-ended` needs them.
     pub fn reading(mut self, readers: EventReaders) -> Self {
         self.application.readers = Some(readers);
         self
@@ -292,7 +293,9 @@ impl Application {
         match task {
             Task::Operate(command) => {
                 let mut program = self.program(&command)?;
-                if command.needs_services() {
+                if command.needs_services()
+                    || (command.needs_event_types() && self.readers.is_none())
+                {
                     program = setup::for_rehearsal(self, program).await?;
                 }
                 Ok(command.run(&program).await)
@@ -331,8 +334,12 @@ impl Application {
 /// Runs `main` on a runtime like that of `#[tokio::main]`. The macro would panic on a blank TOKIO_WORKER_THREADS.
 fn block_on(main: Pin<Box<dyn Future<Output = Outcome> + '_>>) -> ExitCode {
     let run = || -> Outcome {
-        let expected = "it must be a number of threads, such as 4";
         let variables = Environment::of_process();
+        // `catga check -- PROGRAM` sets it. The program would start all its nodes, and each would make the check.
+        if variables.is_set(catga::tools::CHECK_VARIABLE) {
+            return Err("this program has the command `check` itself: run that".into());
+        }
+        let expected = "it must be a number of threads, such as 4";
         let threads = variables.parse::<NonZeroUsize>("TOKIO_WORKER_THREADS", expected)?;
         let threads = threads.or_else(|| available_parallelism().ok()).map_or(1, NonZeroUsize::get);
         let mut builder = tokio::runtime::Builder::new_multi_thread();

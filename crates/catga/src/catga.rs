@@ -20,14 +20,13 @@ pub struct Catga;
 impl Catga {
     /// Creates the builder of a node. By default, the node runs without peers and stores its data in memory. With the
     /// feature `sqlite`, its tables are in SQLite.
+    #[allow(clippy::let_and_return, reason = "the features choose the last binding")]
     pub fn builder() -> Builder {
+        let builder = Builder::default();
         #[cfg(feature = "sqlite")]
-        {
-            Builder::default().tables(catga_sqlite::Sqlite)
-        }
-        #[cfg(not(feature = "sqlite"))]
-        {
-            Builder::default()
-        }
+        let builder = builder.tables(catga_sqlite::Sqlite);
+        #[cfg(feature = "cluster")]
+        let builder = builder.checked_by(crate::tools::answer_check);
+        builder
     }
 }

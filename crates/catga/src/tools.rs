@@ -1,12 +1,14 @@
 //! Checks machines; verifies and dumps the data of stopped nodes; lists, verifies and restores backups; checks that
-//! a program can read a history and continue its sagas.
+//! a release can run on stored data.
 //!
 //! With the feature `s3`, each directory of backups may be `s3://BUCKET/PREFIX`.
 
+mod copy;
 mod doctor;
 mod dump;
 mod events;
 mod location;
+mod release;
 mod restore;
 mod sagas;
 #[cfg(feature = "servers")]
@@ -32,6 +34,10 @@ use self::location::backups_in;
 pub(crate) use self::location::bucket_at;
 #[doc(hidden)]
 pub use self::location::locate;
+#[doc(hidden)]
+pub use self::release::CheckRequest;
+pub(crate) use self::release::answer as answer_check;
+pub use self::release::{ReleaseCheck, UnreadableEvents, check_release};
 pub use self::restore::{Restored, restore, restore_backup, restore_on};
 pub use self::sagas::check_sagas;
 #[cfg(feature = "servers")]
@@ -39,6 +45,8 @@ pub use self::servers::{lost_entries, restore_backup_to, restore_to, restore_to_
 pub use self::stopped::{back_up_stopped, back_up_stopped_on};
 pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, StoppedBackup, Which};
+#[doc(hidden)]
+pub use catga_runtime::CHECK_VARIABLE;
 
 /// Verifies all files in `dir` without changing them. `dir` is a data directory, a directory of backups or an
 /// [archive](crate::DataDir::archive). Each report describes the contents of a file, or where it is corrupt. For

@@ -15,6 +15,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::{Method, Request, StatusCode, Uri, header, http};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -27,12 +28,15 @@ pub struct Call {
     path: String,
     headers: Vec<(&'static str, String)>,
     body: Bytes,
+    /// Gets the body of a successful response in parts, which leaves that of the [`Answer`] empty.
+    sink: Option<mpsc::Sender<Bytes>>,
 }
 
 impl Call {
     /// Creates a GET request.
     pub fn get(path: impl Into<String>) -> Self {
-        Self { method: Method::GET, path: path.into(), headers: Vec::new(), body: Bytes::new() }
+        let path = path.into();
+        Self { method: Method::GET, path, headers: Vec::new(), body: Bytes::new(), sink: None }
     }
 
     /// Creates a POST request with a JSON body.
@@ -43,7 +47,7 @@ impl Call {
 
     /// Creates a POST request whose body is JSON already.
     pub(crate) fn post_encoded(path: impl Into<String>, body: impl Into<Bytes>) -> Self {
-        Self { method: Method::POST, path: path.into(), headers: Vec::new(), body: body.into() }
+        Self { method: Method::POST, body: body.into(), ..Self::get(path) }
     }
 
     /// Creates a DELETE request.
@@ -62,6 +66,11 @@ impl Call {
     pub fn header(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.headers.push((name, value.into()));
         self
+    }
+
+    /// Sends the body of a successful response to `sink`, since it may not fit into memory.
+    pub(crate) fn streaming_to(self, sink: mpsc::Sender<Bytes>) -> Self {
+        Self { sink: Some(sink), ..self }
     }
 
     fn request(&self, host: &str, prefix: &str) -> Result<Request<Full<Bytes>>, http::Error> {
@@ -259,8 +268,19 @@ impl Client {
         let position = response.headers().get("catga-position");
         let position = position.and_then(|value| value.to_str().ok()).map(ToOwned::to_owned);
         let visible = response.headers().get("catga-visible").is_none_or(|value| value != "false");
-        let body =
-            response.into_body().collect().await.map_err(RequestError::Disconnected)?.to_bytes();
+        let mut incoming = response.into_body();
+        if let Some(sink) = &call.sink
+            && status.is_success()
+        {
+            while let Some(frame) = incoming.frame().await {
+                if let Ok(chunk) = frame.map_err(RequestError::Disconnected)?.into_data() {
+                    // A receiver that has failed drops this future.
+                    let _ = sink.send(chunk).await;
+                }
+            }
+            return Ok(Answer { status, body: Bytes::new(), position, visible });
+        }
+        let body = incoming.collect().await.map_err(RequestError::Disconnected)?.to_bytes();
         self.connection = Some(connection);
         Ok(Answer { status, body, position, visible })
     }

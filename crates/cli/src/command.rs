@@ -11,6 +11,7 @@ use clap::{ArgMatches, FromArgMatches, Subcommand};
 use crate::Output;
 use crate::applications::{ExportsCommand, ImportsCommand};
 use crate::call::{CallCommand, ContractCommand};
+use crate::check::Check;
 use crate::config::ConfigCommand;
 use crate::enroll::Enroll;
 use crate::events::EventsCommand;
@@ -305,6 +306,12 @@ enum Operation {
         /// The directory of the node [default: DATA_DIR].
         dir: Option<PathBuf>,
     },
+    /// Check before a deployment that this build starts on stored data, reads each event, and can run each open saga
+    /// and job. If not, the exit code is 1.
+    ///
+    /// It works on a copy in the directory for temporary files (TMPDIR) or else in the data directory, and runs no
+    /// handler, subscriber, job, bridge or import.
+    Check(Box<Check>),
     /// Import and export events, check that this program can read them all, or take samples for its tests.
     Events {
         /// What to do.

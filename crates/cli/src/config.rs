@@ -65,6 +65,11 @@ impl Program {
     }
 }
 
+/// The configuration, if the command has loaded one.
+pub(crate) fn loaded() -> Option<Config> {
+    CONFIG.lock().clone()
+}
+
 /// The environment with the settings of the configuration.
 pub(crate) fn variables() -> Environment {
     CONFIG.lock().as_ref().map_or_else(Environment::of_process, |it| it.variables().clone())

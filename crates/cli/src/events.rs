@@ -1,6 +1,6 @@
 //! Checks that a program can read a history, and samples its events for tests.
 
-mod tenants;
+pub(crate) mod tenants;
 
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
@@ -67,18 +67,22 @@ pub(crate) enum EventsCommand {
 pub(crate) async fn run(program: &Program, command: EventsCommand) -> Done {
     match command {
         EventsCommand::Check { dir, which, without_ended, output } => {
-            let readers = program.readers.as_ref().ok_or_else(|| {
-                format!(
-                    "`{}` does not know the types of your events: run `events check` of your own program, which \
-                     names them by `catga_cli::Program::reading`",
-                    program.name
-                )
-            })?;
             let dir = data_dir(dir)?;
             if without_ended {
+                let readers = program.readers.as_ref().ok_or(
+                    "`--without-ended` needs your projections and tables: run `events check` of your own program, \
+                     which names them by `Program::reading` or `Launcher::reading`",
+                )?;
                 return compare_rebuilds(&dir, which, readers, output);
             }
-            check(&dir, which, readers, program.shards.as_ref(), output)
+            let readers = match (&program.readers, &program.builder) {
+                (Some(readers), _) => readers.clone(),
+                (None, Some(builder)) => builder.configured().history_types().into(),
+                (None, None) => {
+                    return Err(program.advice_to_check("the types of your events").into());
+                }
+            };
+            check(&dir, which, &readers, program.shards.as_ref(), output)
         }
         EventsCommand::Sample { dir, into, which, output } => {
             sample(&data_dir(dir)?, which, &into, output)
@@ -192,7 +196,7 @@ fn summary_as_json(check: &EventCheck, of_shards: Option<&[String]>) -> String {
     });
     let events = events.collect::<Value>();
     let without = json!(check.without_aggregate);
-    let tenants = check.tenants.as_ref().map(tenants::as_json);
+    let tenants = check.tenants.as_ref().map(|survey| json!(survey));
     let tenants = tenants.map(|survey| format!(",\n\"tenants\": {survey:#}")).unwrap_or_default();
     let shards = of_shards.map(|refusals| format!(",\n\"shards\": {:#}", json!(refusals)));
     let shards = shards.unwrap_or_default();

@@ -8,7 +8,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Background work", "sagas sends schedules subscribers letters"),
     ("Other applications", "imports exports call contract"),
     ("Backups", "backup backups verify restore resume"),
-    ("Data", "events people dump lost-entries"),
+    ("Data", "check events people dump lost-entries"),
     ("Access", "passes keys certificates token enroll"),
     ("Set up", "new doctor config members sql"),
 ];

@@ -12,8 +12,7 @@
 //! }
 //! ```
 //!
-//! To check with `shop events check` that a new release can read a whole history, the program names the types of its
-//! events by [`Program::reading`]. For `shop sagas check` it names its services by [`Program::rehearsing`].
+//! `shop check BACKUP_DIR` then tells whether a new release can run on stored data.
 //!
 //! A program with a clap parser flattens [`Command`] into its own commands instead, and calls [`parse_arguments`].
 
@@ -24,6 +23,7 @@ mod backups;
 mod binary;
 mod call;
 pub mod certificates;
+mod check;
 pub mod client;
 mod command;
 mod completions;
@@ -55,6 +55,7 @@ mod pauses;
 mod people;
 mod performance;
 mod program;
+mod program_builder;
 mod progress;
 mod rehearsal;
 mod sagas;

@@ -11,7 +11,7 @@ use catga::{Builder, Layer};
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::failure::CommandError;
-use crate::rehearsal::Rehearser;
+use crate::program_builder::ProgramBuilder;
 use crate::{Command, Done, Output, completions, doctor, parse_arguments};
 
 /// The program whose nodes the commands manage.
@@ -21,7 +21,7 @@ pub struct Program {
     pub(crate) name: String,
     pub(crate) cluster: Option<String>,
     pub(crate) readers: Option<EventReaders>,
-    pub(crate) rehearser: Option<Rehearser>,
+    pub(crate) builder: Option<ProgramBuilder>,
     pub(crate) shards: Option<catga::applications::Shards>,
     pub(crate) loader: Option<catga::config::Loader>,
     command: clap::Command,
@@ -69,14 +69,15 @@ impl Program {
             name,
             cluster: None,
             readers: None,
-            rehearser: None,
+            builder: None,
             shards: None,
             loader: None,
             command,
         }
     }
 
-    /// Sets the types with which the program reads its events, for the command `events check`.
+    /// Sets the types with which the program reads its events, for the command `events check`. Only its option
+    /// `--without-ended` needs them in a program that [names its builder](Self::rehearsing), and `check` never does.
     ///
     /// ```no_run
     /// # use catga::prelude::*;
@@ -104,8 +105,9 @@ impl Program {
         self
     }
 
-    /// Sets the builder with the program's services, for the command `sagas check`. That command replaces the backend
-    /// and the name of the builder. It constructs the services, and runs no step, send, schedule or subscriber.
+    /// Sets the builder with the program's services, for `check`, `events check` and `sagas check`. These commands
+    /// replace the backend and the name of the builder. They construct the services, and run no step, send, schedule or
+    /// subscriber. Without this, `check` runs the program again, without arguments, up to the start of its node.
     ///
     /// ```no_run
     /// fn builder() -> catga::Builder {
@@ -124,7 +126,7 @@ impl Program {
         mut self,
         builder: impl Fn() -> Builder<B, E, H> + Send + Sync + 'static,
     ) -> Self {
-        self.rehearser = Some(Rehearser::new(builder));
+        self.builder = Some(ProgramBuilder::new(builder));
         self
     }
 
@@ -154,6 +156,15 @@ impl Program {
     /// The command that starts a node, for examples. The binary `catga` cannot start one.
     pub(crate) fn start_command(&self) -> &str {
         if self.name == "catga" { "YOUR-PROGRAM" } else { &self.name }
+    }
+
+    /// The error of a command that needs `what`, which only the builder of the program knows.
+    pub(crate) fn advice_to_check(&self, what: &str) -> String {
+        let name = &self.name;
+        let program = if name == "catga" { " -- YOUR-PROGRAM" } else { "" };
+        format!(
+            "`{name}` does not know {what}: run `{name} check BACKUP_DIR{program}`, which includes this check"
+        )
     }
 
     /// Runs the command in the arguments of the process.
@@ -263,6 +274,8 @@ mod tests {
             "members remove node1 --at http://localhost:5002 --output json",
             "status --at localhost:5001",
             "doctor -o json",
+            "check backups --which 7 -o json",
+            "check --url localhost:5001 -- shop --port 7",
             "events check data -o json",
             "events sample --into tests/events --which 7",
             "completions bash",

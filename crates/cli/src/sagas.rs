@@ -115,7 +115,7 @@ pub(crate) enum SagasCommand {
     ///
     /// It works on a copy in the directory for temporary files (TMPDIR) or else in the data directory, and asks no node.
     Check {
-        /// A directory of backups, or the data directory of a stopped node without peers [default: DATA_DIR].
+        /// A directory of backups, or the data directory of a stopped node [default: DATA_DIR].
         #[arg(value_name = "DIR|BACKUP_DIR")]
         dir: Option<PathBuf>,
         /// Which backup: `latest`, the default, or a number that `backups` shows.

@@ -7,6 +7,7 @@ mod backup;
 mod catalog;
 pub(crate) mod cluster_status;
 mod designer;
+mod download;
 mod event_lines;
 mod gate;
 pub(crate) mod health;
@@ -42,7 +43,7 @@ use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
 use catga_runtime::MembershipError;
 
 pub(crate) use self::backup::BackupDirectory;
-pub(crate) use self::catalog::Catalog;
+pub(crate) use self::catalog::CatalogMessages;
 use self::history::HistoryState;
 pub(crate) use self::history::parameters::Parameters;
 pub(crate) use self::history::{Aggregates, parameters};
@@ -63,7 +64,7 @@ struct AdminState {
     history: HistoryState,
     monitor: Monitor,
     performance: ClusterPerformance,
-    catalog: Catalog,
+    catalog: CatalogMessages,
     scans: catga_monitor::Scans,
     body_wait: Duration,
     passes: Arc<Passes>,
@@ -91,7 +92,7 @@ pub(crate) fn routers(
     settings: AdminSettings<'_>,
     aggregates: Aggregates,
     version: String,
-    catalog: Catalog,
+    catalog: CatalogMessages,
 ) -> AdminRouters {
     let facts = ServerFacts { version, has_backup_directory: settings.backups.is_some() };
     let monitor = settings.monitor.get_or_init(|| Monitor::start(&observer.node, facts));
@@ -164,6 +165,7 @@ static UNRESERVED: &[&[AdminRoute]] = &[
     history::states::ROUTES,
     history::searches::ROUTES,
     event_lines::ROUTES,
+    download::ROUTES,
     sagas::ROUTES,
     subscribers::ROUTES,
     passes::ROUTES,

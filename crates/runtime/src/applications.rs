@@ -78,6 +78,20 @@ impl Applications {
         Links(self.imports.iter().map(|import| import.link.clone()).collect())
     }
 
+    /// Returns a warning for each import whose start cannot be checked without a call to its source.
+    pub(crate) async fn unchecked_imports(
+        &self,
+        journal: &dyn catga_journal::Journal,
+    ) -> Result<Vec<String>, catga_core::Fault> {
+        let mut warnings = Vec::new();
+        for import in &self.imports {
+            if let Some(copier) = &import.copy {
+                warnings.extend(copier.unchecked_types(journal).await?);
+            }
+        }
+        Ok(warnings)
+    }
+
     /// Returns why the imports must not start.
     pub(crate) async fn check_at_start(&self, node: &NodeContext) -> Vec<StartFault> {
         let copiers: Vec<_> =

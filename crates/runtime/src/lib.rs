@@ -83,7 +83,7 @@ pub use maintenance::rehearsal::Rehearsal;
 pub use maintenance::tenants::{ClearedTenant, TenantStreams, Tenants};
 pub use node::backend::{Backend, Memory, OpenListener, Parts};
 #[doc(hidden)]
-pub use node::builder::{AnyBackend, OPERATOR_PROGRAM, Overridable};
+pub use node::builder::{AnyBackend, CHECK_VARIABLE, Checker, OPERATOR_PROGRAM, Overridable};
 pub use node::builder::{Builder, Module, Wiring};
 pub use node::call::{Appended, Appending, Asking, CallOptions, Client, Sending};
 #[doc(hidden)]
@@ -94,7 +94,9 @@ pub use node::cluster_view::ClusterView;
 pub use node::durability::is_development;
 pub use node::health::Health;
 #[doc(hidden)]
-pub use node::inventory::{DeclaredEvent, DeclaredRequest, Inventory};
+pub use node::history_types::HistoryTypes;
+#[doc(hidden)]
+pub use node::inventory::{DeclaredEvent, DeclaredRequest, DeclaredSchedule, Inventory};
 pub use node::letters::{Letter, LetterGroup, LetterKind, Letters};
 pub use node::modules::ModuleStatus;
 #[doc(hidden)]
@@ -106,6 +108,8 @@ pub use node::performance::Performance;
 pub use node::questions::{Question, Questions, Responder};
 #[doc(hidden)]
 pub use node::route_keys::{RouteKeys, SentRequest};
+#[doc(hidden)]
+pub use node::start::trial::Trial;
 pub use node::{Node, NodeHandle};
 pub use outside::{Breaker, Outside, OutsideError, Rate};
 #[doc(hidden)]

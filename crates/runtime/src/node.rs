@@ -18,7 +18,7 @@
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
 //! - [`subscribers`] manages subscribers, [`letters`] manages dead letters, and [`pauses`] pauses background work.
 //! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
-//! - [`unexported`] counts what an export of events leaves behind.
+//! - [`unexported`] counts what an export of events leaves behind, and [`history_types`] serves the command `check`.
 //!
 //! What the HTTP server and the peers use:
 //! - [`serving`] passes the listener and the signal handler to the server.
@@ -40,6 +40,7 @@ mod features;
 mod fuzz;
 mod handle;
 pub(crate) mod health;
+pub(crate) mod history_types;
 pub(crate) mod inventory;
 mod jobs;
 pub(crate) mod letters;
@@ -55,7 +56,7 @@ pub(crate) mod remote_dispatch;
 pub(crate) mod route_keys;
 mod serving;
 mod shutdown;
-mod start;
+pub(crate) mod start;
 mod subscribers;
 pub(crate) mod unexported;
 

@@ -196,3 +196,57 @@ fn has_text(path: &Path, wanted: &str) -> bool {
     let bytes = std::fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&bytes).contains(wanted)
 }
+
+/// The names in the source of the program that follow `prefix`, such as `#[event(name = "`.
+fn declared(prefix: &str) -> Vec<String> {
+    let sources = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src")).unwrap();
+    let mut names = Vec::new();
+    for source in sources {
+        let source = std::fs::read_to_string(source.unwrap().path()).unwrap();
+        for rest in source.split(prefix).skip(1) {
+            names.push(rest.split(['"', '(']).next().unwrap().to_owned());
+        }
+    }
+    names.sort();
+    names
+}
+
+#[test]
+fn the_catalog_has_all_that_the_source_declares() {
+    let site = Site::start();
+    site.register("ann");
+    let catalog = site.catalog();
+    let items = |list: &str| catalog[list].as_array().unwrap().iter();
+    let names = |list: &str| items(list).map(|item| text(&item["name"])).collect::<Vec<_>>();
+
+    assert_eq!(names("events"), declared("#[event(name = \""));
+    assert_eq!(names("aggregates"), declared("#[aggregate(name = \""));
+    assert_eq!(names("indexes"), declared("Unique::new(\""));
+    let indexes = items("aggregates").flat_map(|it| it["indexes"].as_array().unwrap());
+    let mut indexes: Vec<_> = indexes.map(text).collect();
+    indexes.sort();
+    assert_eq!(indexes, declared("#[index]\n    pub fn "));
+
+    // No call of the builder names this event.
+    let begun = items("events").find(|event| event["name"] == "session.begun").unwrap();
+    assert_eq!(begun["readers"], json!([{"kind": "aggregate", "name": "session"}]));
+    let fields = begun["fields"].as_array().unwrap().iter().map(|field| text(&field["name"]));
+    let mut fields: Vec<_> = fields.collect();
+    fields.sort();
+    assert_eq!(fields, ["digest", "hash", "user"]);
+
+    let stored = items("events").filter(|event| event["storedVersions"] == json!([1]));
+    let stored: Vec<_> = stored.map(|event| text(&event["name"])).collect();
+    assert_eq!(stored, ["session.begun", "user.saved"]);
+}
+
+#[test]
+fn the_program_checks_itself_on_the_running_cluster() {
+    let site = Site::start();
+    let ann = site.register("ann");
+    site.publish(&ann, "Tea", &["drinks"]);
+    let output = site.check();
+    assert!(output.status.success(), "{output:?}");
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(json!([report["events"], report["warnings"]]), json!([3, []]));
+}

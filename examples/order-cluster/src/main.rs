@@ -15,7 +15,7 @@ use catga_crash_test::{Demo, demo};
 use catga_fleet::Launcher;
 use order_cluster::feed;
 use order_cluster::routes::{routes, routes_of_callers};
-use order_cluster::service::{self, CLUSTER, readers};
+use order_cluster::service::{self, CLUSTER};
 
 /// mimalloc is faster than the system's allocator, which also keeps tens of megabytes that a busy node has freed. Debug
 /// builds leave mimalloc out, because it is slower when not optimized.
@@ -85,7 +85,6 @@ fn main() -> ExitCode {
         launcher.services(services).routes(routes).routes_of_callers(routes_of_callers)
     };
     launcher
-        .reading(readers())
         .refusing("http.tokens.tenant_claim", "its customers have no tenants")
         .welcome("The order service", welcome::welcome)
         .run()

@@ -1,10 +1,8 @@
 //! The handlers of the order service's commands and queries. They are the same for a single node and for a cluster.
 
 use catga::prelude::*;
-use catga::tools::EventReaders;
 use catga::{Builder, States};
 
-use crate::feed::Feed;
 use crate::messages::{
     CancelOrder, CancelOwnOrder, CreateOrder, CustomerOrders, GetOrder, GetOrderPage, GetOwnOrder,
 };
@@ -22,11 +20,6 @@ const ORDERS_MAX: u32 = 100_000;
 /// handles the commands of all members.
 pub fn add(builder: Builder) -> Builder {
     builder.service(|_| OrderCommands).service(|wiring| OrderQueries { orders: wiring.states() })
-}
-
-/// Names everything that reads recorded events, for `order-cluster events check`.
-pub fn readers() -> EventReaders {
-    EventReaders::new().aggregate::<Order>().aggregate::<Feed>().service::<OrderCommands>()
 }
 
 /// Places and cancels orders.

@@ -69,8 +69,8 @@ use mimalloc as _;
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    // If the arguments name a command for operators, this runs it and exits. `rehearsing` gives `sagas check` the
-    // services with which it replays sagas.
+    // If the arguments name a command for operators, this runs it and exits. `rehearsing` gives `check` the
+    // services, since this `main` starts several processes.
     Program::from_env().rehearsing(role::shop).run_operator_command().await;
 
     let options = Options::parse();

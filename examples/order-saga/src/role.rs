@@ -55,7 +55,7 @@ pub(crate) async fn serve(role: Role) -> catga::Result<()> {
     Ok(catga::serve(node, routes).await?)
 }
 
-/// Returns a builder with the services of the shop. Its nodes use it, and so does `sagas check`.
+/// Returns a builder with the services of the shop. Its nodes use it, and so does `check`.
 pub(crate) fn shop() -> Builder {
     Catga::builder()
         .try_service(|wiring| {

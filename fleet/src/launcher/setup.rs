@@ -17,7 +17,7 @@ pub(super) type Setup =
 pub(super) type AfterSetup = Box<dyn Fn(Builder, Routes) -> (Builder, Routes)>;
 
 impl Launcher {
-    /// Sets a function that runs once before a node starts, and before `sagas check`. It gets the
+    /// Sets a function that runs once before a node starts, and before `check`. It gets the
     /// [settings](Self::configured), and the results of [`services`](Self::services) and [`routes`](Self::routes). It
     /// adds the services and routes that need what it has awaited. An error ends the program.
     ///

@@ -1,6 +1,7 @@
 //! Checks that a program can read a whole history, and takes samples of its events.
 
 mod check;
+mod event_types;
 mod readers;
 mod sample;
 mod shards;

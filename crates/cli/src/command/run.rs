@@ -34,7 +34,17 @@ impl Command {
 
     /// True if the command needs the services that [`Program::rehearsing`] names.
     pub fn needs_services(&self) -> bool {
-        matches!(self.0, Operation::Sagas { command: sagas::SagasCommand::Check { .. }, .. })
+        match &self.0 {
+            Operation::Check(check) => check.is_of_own_program(),
+            Operation::Sagas { command: sagas::SagasCommand::Check { .. }, .. } => true,
+            _ => false,
+        }
+    }
+
+    /// True if the command needs the types that [`Program::reading`] names, or else the services.
+    pub fn needs_event_types(&self) -> bool {
+        use EventsCommand::Check;
+        matches!(self.0, Operation::Events { command: Check { without_ended: false, .. } })
     }
 
     /// True if the command shows the settings, and so needs the program's own sections too.
@@ -91,6 +101,7 @@ impl Operation {
             | Self::Exports { target, .. }
             | Self::Resume { target } => target.output,
             Self::Call(call) => call.output,
+            Self::Check(check) => check.output,
             Self::Events { command: EventsCommand::Export(export) } => export.target.output,
             Self::Events { command: EventsCommand::ImportLines(it) } => it.target.output,
             Self::Events { command: EventsCommand::ExportLines(it) } => it.target.output,
@@ -166,6 +177,7 @@ impl Operation {
             Self::Verify { dir, which, output } => inspect::verify(&data_dir(dir)?, which, output),
             Self::Dump { dir } => inspect::dump(&data_dir(dir)?),
             Self::LostEntries { dir } => inspect::lost_entries(&data_dir(dir)?),
+            Self::Check(check) => Box::pin(check.run(program)).await,
             Self::Events { command } => events::run(program, command).await,
             Self::Certificates { dir, keep_ca_key, names } => {
                 certificates::make_for_development(program, &dir, &names, keep_ca_key)

@@ -1,23 +1,11 @@
-//! Prints what `events check` has found out about tenants.
+//! Prints what a check has found out about tenants.
 
 use catga::tools::TenantSurvey;
-use serde_json::{Value, json};
 
 use crate::output::printable;
 
-pub(super) fn as_json(survey: &TenantSurvey) -> Value {
-    json!({
-        "sharedStreams": survey.shared_streams,
-        "unownedStreams": survey.unowned_streams,
-        "sharedPeople": survey.shared_people,
-        "sharedPersonIds": survey.shared_person_ids,
-        "unownedPeople": survey.unowned_people,
-        "isPartial": survey.is_partial,
-    })
-}
-
 /// A line for each finding, with what to write.
-pub(super) fn as_text(survey: &TenantSurvey) -> String {
+pub(crate) fn as_text(survey: &TenantSurvey) -> String {
     let mut lines = Vec::new();
     for (category, count) in &survey.shared_streams {
         lines.push(format!(

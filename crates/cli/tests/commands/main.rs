@@ -2,6 +2,7 @@
 
 mod applications;
 mod backups;
+mod check;
 mod event_lines;
 mod hand_over;
 mod incidents;
@@ -134,7 +135,7 @@ async fn an_operator_looks_after_a_node_and_its_data() -> Result<(), Box<dyn Err
     assert!(sample.contains(r#""page": "home""#), "{sample}");
     let untyped = catga(&["events", "check"], &data);
     assert!(!untyped.status.success());
-    assert!(String::from_utf8(untyped.stderr)?.contains("run `events check` of your own program"));
+    assert!(String::from_utf8(untyped.stderr)?.contains("check BACKUP_DIR -- YOUR-PROGRAM"));
     assert_eq!(json_of(&["backups", backups], &data)[0]["node"], "node1");
     let into = dir.path().join("restored");
     let into = into.to_str().expect("a text");

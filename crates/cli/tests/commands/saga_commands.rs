@@ -237,7 +237,7 @@ async fn a_restored_node_is_resumed_and_loses_a_former_schedule() -> Result<(), 
     Ok(())
 }
 
-fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub(crate) fn contents(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     match fs::read_dir(path) {
         Ok(entries) => {
             entries.flat_map(|entry| contents(&entry.expect("an entry").path())).collect()
@@ -266,7 +266,7 @@ async fn a_check_finds_what_a_release_cannot_run_and_changes_nothing() -> Result
     node.0.send(Bill { number: 1, after_s: 3600 }).await?;
     node.lists(PAUSED, 1).await;
     node.0.backup(&*backups).await?;
-    node.fails("sagas check", "run `sagas check` of your own program");
+    node.fails("sagas check", "check BACKUP_DIR -- YOUR-PROGRAM");
     let in_use = check_sagas(billing.builder(), &data, None, copies.path().join("1")).await;
     assert!(in_use.expect_err("the node runs").to_string().contains("in use"));
     node.0.shutdown().await;

@@ -1,8 +1,10 @@
 use std::any::{TypeId, type_name};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::{
-    Aggregate, AlikeVariants, Event, EventVisitor, KeyKind, RecordedEvent, Schema, Stream,
-    StreamEvent, StreamName, StreamPlace, Tag, next_past,
+    Aggregate, AlikeVariants, Decryption, Event, EventVisitor, FoldError, Format, KeyKind,
+    RecordedEvent, Schema, Stream, StreamEvent, StreamName, StreamPlace, Tag, next_past,
 };
 
 /// The stream and the tags of an event.
@@ -35,6 +37,16 @@ pub struct EventShape {
     pub names: &'static [&'static str],
     pub categories: &'static [&'static str],
     pub tags: &'static [&'static str],
+    /// [`RecordedEvent::is`] for this type.
+    pub is: fn(&RecordedEvent) -> bool,
+    /// [`RecordedEvent::has_name_of`] for this type.
+    pub has_name: fn(&RecordedEvent) -> bool,
+    /// Decodes an event, and drops it.
+    pub read: fn(&RecordedEvent) -> Result<(), FoldError>,
+    /// The stored ids of the people whose data is in an event.
+    pub people: fn(&RecordedEvent) -> BTreeSet<Arc<str>>,
+    /// Where an aggregate accepts it, if the shape is from the folds of that aggregate.
+    pub place: Option<StreamPlace>,
     pub schema: Schema,
     /// Its past schemas, without those of a hand-written [`Event::past`].
     pub past: &'static [Schema],
@@ -58,6 +70,11 @@ impl EventShape {
             names: E::NAMES,
             categories: E::CATEGORIES,
             tags: E::TAG_NAMES,
+            is: RecordedEvent::is::<E>,
+            has_name: RecordedEvent::has_name_of::<E>,
+            read: |event| event.decode::<E>().map(drop),
+            people: people_in::<E>,
+            place: None,
             schema: Schema::of_event::<E>(),
             past: E::PAST_SCHEMAS,
             has_past: |name, version| E::past(name, version).is_some(),
@@ -98,7 +115,16 @@ impl EventShape {
 }
 
 impl EventVisitor for Vec<EventShape> {
-    fn visit<E: StreamEvent>(&mut self, _place: StreamPlace) {
-        self.push(EventShape::of_stream_event::<E>());
+    fn visit<E: StreamEvent>(&mut self, place: StreamPlace) {
+        self.push(EventShape { place: Some(place), ..EventShape::of_stream_event::<E>() });
     }
+}
+
+/// Serializes the event, since only that shows whose personal data it has.
+fn people_in<E: Event>(event: &RecordedEvent) -> BTreeSet<Arc<str>> {
+    let mut decryption = Decryption::default();
+    if let Ok(event) = event.decode::<E>() {
+        _ = decryption.serialize(|| E::Format::encode(&event, &mut Vec::new()));
+    }
+    decryption.missing()
 }

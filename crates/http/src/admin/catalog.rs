@@ -1,23 +1,32 @@
-//! Lists what the program of this node declares. It has only names from the code, so viewers get all of it.
+//! Lists what the program of this node declares, and the names in its journal. All of these names come from code, so
+//! viewers get all of it.
+
+mod data;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use catga_runtime::{Inventory, Node};
 use serde::Serialize;
 
+use self::data::{Aggregate, Event};
 use super::request::{AdminRequest, AdminRoute, Answer, found};
 use crate::Role;
 use crate::openapi::document::{BuiltIn, Reply};
 use crate::openapi::operation::Operation;
 use crate::schema::built_in::named;
 
-/// The messages, events, imports and exports of the asked node, each list by name.
+/// What the program of the asked node declares, each list by name.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalog))]
-pub(crate) struct Catalog {
+struct Catalog {
     messages: Vec<Message>,
-    /// Those with a reader, and those that are imported or exported.
+    aggregates: Vec<Aggregate>,
+    /// Those of the program, and those that only the journal has.
     events: Vec<Event>,
+    /// The unique and the blind indexes that the program declares or has used.
+    indexes: Vec<Index>,
+    schedules: Vec<Schedule>,
+    singletons: Vec<String>,
     /// The applications that this one calls, or whose events it copies.
     imports: Vec<Neighbour>,
     /// The applications that may call this one.
@@ -29,7 +38,11 @@ pub(crate) struct Catalog {
     shard: Option<String>,
 }
 
-#[derive(Debug, Serialize)]
+/// The commands and queries with their routes, which only the server knows.
+#[derive(Debug)]
+pub(crate) struct CatalogMessages(Vec<Message>);
+
+#[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogMessage))]
 struct Message {
     name: &'static str,
@@ -43,7 +56,7 @@ struct Message {
     routes: Vec<Route>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogRoute))]
 struct Route {
     method: String,
@@ -52,24 +65,21 @@ struct Route {
 }
 
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogEvent))]
-#[serde(rename_all = "camelCase")]
-struct Event {
-    name: &'static str,
-    /// Null if only outboxes read it.
-    version: Option<u32>,
-    /// The category of its stream.
-    category: Option<&'static str>,
-    is_ephemeral: bool,
-    readers: Vec<Reader>,
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogIndex))]
+struct Index {
+    name: String,
+    /// `unique` or `blind`.
+    kind: &'static str,
 }
 
 #[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogReader))]
-struct Reader {
-    /// `aggregate`, `projection`, `table`, `subscriber` or `outbox`.
-    kind: &'static str,
-    name: &'static str,
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogSchedule))]
+struct Schedule {
+    name: String,
+    /// Its cron expression and time zone.
+    cron: String,
+    /// The command that it sends.
+    command: &'static str,
 }
 
 #[derive(Debug, Serialize)]
@@ -80,7 +90,7 @@ struct Neighbour {
     names: Vec<&'static str>,
 }
 
-impl Catalog {
+impl CatalogMessages {
     pub(crate) fn new(node: &Node, operations: &[&Operation]) -> Self {
         let inventory = Inventory::of(node);
         let messages = inventory.requests.iter().map(|(&name, declared)| {
@@ -98,21 +108,7 @@ impl Catalog {
                 routes: routes.collect(),
             }
         });
-        let events = inventory.events.iter().map(|(&name, declared)| Event {
-            name,
-            version: declared.version,
-            category: declared.category,
-            is_ephemeral: declared.is_ephemeral,
-            readers: declared.readers.iter().map(|&(kind, name)| Reader { kind, name }).collect(),
-        });
-        Self {
-            messages: messages.collect(),
-            events: events.collect(),
-            imports: neighbours(&inventory.imports),
-            exports: neighbours(&inventory.exports),
-            shards: inventory.shards.clone(),
-            shard: inventory.shard.clone(),
-        }
+        Self(messages.collect())
     }
 }
 
@@ -129,7 +125,7 @@ pub(super) const ROUTES: &[AdminRoute] = &[(SHOW, |it| Box::pin(show(it)))];
 const SHOW: BuiltIn = BuiltIn {
     path: "/cluster/catalog",
     name: "ShowCatalog",
-    summary: "Lists the messages, handlers, routes, readers, imports and exports of this node",
+    summary: "Lists what the program of this node declares, and the events that its journal has",
     role: Some(Role::Viewer),
     answer: "The catalog",
     reply: Reply::Named(named!(Catalog, "CatgaCatalog")),
@@ -137,5 +133,30 @@ const SHOW: BuiltIn = BuiltIn {
 };
 
 async fn show(request: &mut AdminRequest) -> Answer {
-    found(&request.checked()?.state.catalog)
+    request.checked()?;
+    let node = &request.node;
+    let inventory = Inventory::of(node);
+    let stored = node.stored_catalog().await?;
+    let indexes = Inventory::indexes(node)
+        .await?
+        .into_iter()
+        .map(|(name, is_unique)| Index { name, kind: if is_unique { "unique" } else { "blind" } });
+    let schedules = inventory.schedules.iter().map(|(name, schedule)| Schedule {
+        name: name.clone(),
+        cron: schedule.cron.clone(),
+        command: schedule.command,
+    });
+    let aggregates = data::aggregates(inventory);
+    found(&Catalog {
+        messages: request.state.catalog.0.clone(),
+        events: data::events(inventory, &aggregates, &stored),
+        aggregates,
+        indexes: indexes.collect(),
+        schedules: schedules.collect(),
+        singletons: inventory.singletons.iter().cloned().collect(),
+        imports: neighbours(&inventory.imports),
+        exports: neighbours(&inventory.exports),
+        shards: inventory.shards.clone(),
+        shard: inventory.shard.clone(),
+    })
 }

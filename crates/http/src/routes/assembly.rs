@@ -248,7 +248,8 @@ impl Assembly {
     ) -> Result<Router, RoutesError> {
         let Self { node, observer, access, settings, .. } = self;
         let operations: Vec<_> = routes.routes.iter().map(|route| &route.operation).collect();
-        let catalog = access.has_operators().then(|| admin::Catalog::new(node, &operations));
+        let catalog =
+            access.has_operators().then(|| admin::CatalogMessages::new(node, &operations));
         let (mut messages, answers) = self.endpoints(routes.routes);
         let mut gated = routes.exports.map_or_else(Router::new, |mount| mount(self, None));
         for events in routes.events {

@@ -114,6 +114,14 @@ impl Indexes {
         Ok(indexes)
     }
 
+    /// The name of each declared or recorded index, and whether the index is unique.
+    pub(crate) async fn all(&self) -> Result<BTreeSet<(String, bool)>, Fault> {
+        self.read_records().await?;
+        let recorded = self.recorded.lock();
+        let all = self.declared.iter().chain(recorded.keys());
+        Ok(all.map(|index| (index.name.clone(), index.is_unique())).collect())
+    }
+
     /// Checks that the program may use the index `name`.
     ///
     /// Returns a condition if the record of the index is missing or empty. An effect that uses the index then carries

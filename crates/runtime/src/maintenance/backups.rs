@@ -9,7 +9,9 @@
 //! - [`gate`] and [`refusal`]: whether the journal continues these backups, and so may serve.
 //! - [`timer`]: the task that follows the schedule.
 //! - [`last`]: the backup of a node that shuts down.
+//! - [`download`]: streams a backup to a client.
 
+mod download;
 mod gate;
 mod last;
 mod refusal;

@@ -11,6 +11,7 @@
 //!
 //! What happens at the start:
 //! - [`start`] runs the steps and opens the journal, unless [`help`] finds an argument such as `--help`.
+//! - [`check`] tries the start on a copy of the data instead, if the command `check` asks for that.
 //! - [`overrides`] applies the configuration, which may replace the backend through [`any_backend`].
 //! - [`assembly`] collects what the steps add, and [`wiring`] gives each service its dependencies.
 
@@ -18,6 +19,7 @@ mod any_backend;
 mod applications;
 pub(super) mod assembly;
 mod bridges;
+mod check;
 mod features;
 mod help;
 mod module;
@@ -41,6 +43,7 @@ use catga_journal::Survives;
 
 pub use self::any_backend::AnyBackend;
 use self::assembly::{Assembly, MakeService};
+pub use self::check::{CHECK_VARIABLE, Checker};
 pub use self::help::OPERATOR_PROGRAM;
 pub use self::module::Module;
 use self::overrides::ConfigOverride;
@@ -129,6 +132,10 @@ struct Options {
     continued_backups: Option<crate::Backups>,
     /// Set by [`Builder::found_anyway`].
     founds_anyway: bool,
+    /// Set by [`Builder::checked_by`].
+    checker: Option<Checker>,
+    /// Set by [`Builder::try_start`].
+    is_trial: bool,
 }
 
 /// A [`Builder`] without its type parameters. The start of a node is written for this type, so that it is compiled once

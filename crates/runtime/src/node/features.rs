@@ -7,12 +7,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use catga_core::{
     Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamEvent, StreamKey, StreamName,
     ViewSet,
 };
 use catga_host::BoxFuture;
 use futures_util::future::join_all;
+use futures_util::stream::BoxStream;
 
 use super::Node;
 use crate::applications::module_move::adopt;
@@ -344,6 +346,12 @@ impl Node {
     /// Dropping the future does not stop a backup that has started copying.
     pub async fn backup(&self, into: impl Into<Backups>) -> Result<Backup, BackupError> {
         self.0.backups.make(into.into()).await
+    }
+
+    /// Streams a backup to the command `check --url`.
+    #[doc(hidden)]
+    pub async fn download_backup(&self) -> Result<BoxStream<'static, Bytes>, Fault> {
+        self.0.backups.download().await
     }
 
     /// From now on, notes each erasure of a person in `dir`, a directory with backups of this journal. A restore from

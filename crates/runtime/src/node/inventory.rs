@@ -1,12 +1,17 @@
-//! Lists what a program declares: its handlers, the readers of its events, and its imports and exports.
+//! Lists what a program declares: its handlers, the readers of its events, its timed work, and its imports and exports.
 //!
 //! The builder fills the [`Inventory`] while it adds the services. The dashboard shows it as the catalog of the
 //! program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Event, EventVisitor, Fault, Kind, Request, StreamEvent, StreamPlace};
+use catga_core::{
+    Aggregate, Event, EventShape, EventVisitor, Fault, Kind, LinkedAggregate, Request, StreamEvent,
+    StreamPlace,
+};
 
+use crate::leases::singleton::Singleton;
+use crate::sends::schedules::CheckedSchedule;
 use crate::{Node, StoredCatalog};
 
 /// The declarations of one node, collected while it is built.
@@ -17,6 +22,12 @@ pub struct Inventory {
     pub requests: BTreeMap<&'static str, DeclaredRequest>,
     /// The events that have a reader, or are imported or exported, by name.
     pub events: BTreeMap<&'static str, DeclaredEvent>,
+    /// The aggregates that the builder names.
+    pub aggregates: Vec<LinkedAggregate>,
+    /// The schedules, by name.
+    pub schedules: BTreeMap<String, DeclaredSchedule>,
+    /// The names of the singletons.
+    pub singletons: BTreeSet<String>,
     /// For each imported application, the names of the messages and events that it provides.
     pub imports: BTreeMap<String, BTreeSet<&'static str>>,
     /// For each application that may call this one, the names of the messages and events that it may use.
@@ -49,10 +60,22 @@ pub struct DeclaredEvent {
     pub version: Option<u32>,
     /// The category of its stream, if it declares one.
     pub category: Option<&'static str>,
+    /// Its type, if an aggregate, a view or a subscriber reads it.
+    pub shape: Option<EventShape>,
     /// True if it is never recorded.
     pub is_ephemeral: bool,
     /// The kind and the name of each reader. The kind is `aggregate`, `projection`, `table`, `subscriber` or `outbox`.
     pub readers: BTreeSet<(&'static str, &'static str)>,
+}
+
+/// A schedule.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct DeclaredSchedule {
+    /// Its cron expression and time zone.
+    pub cron: String,
+    /// The name of the command that it sends.
+    pub command: &'static str,
 }
 
 /// Adds one reader, such as a projection, to the `readers` of each event type that it visits.
@@ -82,6 +105,36 @@ impl Inventory {
         &node.0.program.inventory
     }
 
+    /// The name of each unique or blind index that `node` declares or its journal has, and whether the index is unique.
+    ///
+    /// # Errors
+    /// When the journal cannot be read.
+    pub async fn indexes(node: &Node) -> Result<BTreeSet<(String, bool)>, Fault> {
+        node.0.commands.indexes.all().await
+    }
+
+    /// Adds the aggregate `A`, as a reader of its events.
+    pub(crate) fn add_aggregate<A: Aggregate>(&mut self) {
+        A::visit_events(&mut self.reader("aggregate", A::CATEGORY));
+        let aggregate = LinkedAggregate::of::<A>();
+        if self.aggregates.iter().all(|known| known.id != aggregate.id) {
+            self.aggregates.push(aggregate);
+        }
+    }
+
+    pub(crate) fn add_timed_work(
+        &mut self,
+        schedules: &[CheckedSchedule],
+        singletons: &[Singleton],
+    ) {
+        for schedule in schedules {
+            let cron = schedule.cron_text().to_owned();
+            let declared = DeclaredSchedule { cron, command: schedule.command };
+            self.schedules.insert(schedule.name.clone(), declared);
+        }
+        self.singletons.extend(singletons.iter().map(|singleton| singleton.name.clone()));
+    }
+
     /// Adds the command or query `M`. [`DeclaredRequest`] explains `handler` and `owner`.
     pub(crate) fn add_request<M: Request>(&mut self, handler: &'static str, owner: Option<&str>) {
         let owner = owner.map(ToOwned::to_owned);
@@ -106,6 +159,7 @@ impl ReaderVisitor<'_> {
         let event = self.inventory.event(E::NAME);
         event.version = Some(E::VERSION);
         event.category = E::CATEGORIES.first().copied();
+        event.shape = Some(EventShape::of::<E>());
         event.is_ephemeral = E::EPHEMERAL;
         event.readers.insert((self.kind, self.name));
     }

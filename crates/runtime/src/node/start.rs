@@ -11,7 +11,8 @@
 //! | [`launch`] | runs the views and subscribers, joins the peers, and then runs the jobs | the node shuts down |
 //!
 //! [`assemble`] makes the `Node` at the beginning of the launch. [`standing_down`] keeps a node from leading while it
-//! waits for its views, and [`balancing`] has the checks of balanced nodes.
+//! waits for its views, and [`balancing`] has the checks of balanced nodes. [`trial`] runs the stages before the launch
+//! on a copy of the data.
 
 mod assemble;
 mod balancing;
@@ -21,6 +22,7 @@ mod open;
 mod restore;
 mod resume;
 mod standing_down;
+pub(crate) mod trial;
 
 use std::sync::Arc;
 
@@ -43,6 +45,9 @@ pub(super) struct Starting {
     /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
     pub(super) is_service: bool,
     pub(super) durability: Durability,
+    /// True if the start is only tried, on a copy of the data and without peers. A trial must reach nothing
+    /// outside that copy, such as a database or the backups.
+    pub(super) is_trial: bool,
     /// The salt for the ids of sagas, if the builder has chosen one.
     pub(super) saga_id_salt: Option<u64>,
     pub(super) backups: Option<BackupSchedule>,
@@ -73,13 +78,15 @@ impl Starting {
     /// The stages before the launch. No handler, subscriber or job runs in them.
     async fn prepare(&mut self) -> Result<Resumed, StartError> {
         let journal = &*self.parts.journal;
-        if self.is_service || journal.guarantees().log != "memory" {
+        if !self.is_trial && (self.is_service || journal.guarantees().log != "memory") {
             self.durability.check(journal).map_err(|fault| StartError::new(vec![fault]))?;
         }
         let compared = Box::pin(self.compare_with_backups()).await?;
         let commands = self.open().await?;
         let restored = self.restore(&commands, compared).await?;
-        Box::pin(self.notice_losses(&commands)).await.map_err(journal_fault)?;
+        if !self.is_trial {
+            Box::pin(self.notice_losses(&commands)).await.map_err(journal_fault)?;
+        }
         self.resume(commands, restored).await
     }
 

@@ -123,9 +123,15 @@ pub(crate) struct CheckedSchedule {
     policy: SendPolicy,
     tenant: Option<String>,
     /// The name of the command.
-    pub(super) command: &'static str,
+    pub(crate) command: &'static str,
     make: MakeCommand,
     pub(super) run: Run,
+}
+
+impl CheckedSchedule {
+    pub(crate) fn cron_text(&self) -> &str {
+        &self.cron.text
+    }
 }
 
 impl Schedule {

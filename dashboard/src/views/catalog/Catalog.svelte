@@ -1,6 +1,7 @@
 <script lang="ts">
   import { get, href, load, route, session, setQuery, t, tOr, type Schemas } from '../../lib';
   import { Badge, Card, Empty, Loaded, Page, Table, Text } from '../../ui';
+  import Declarations from './Declarations.svelte';
   import { neighboursOf } from './neighbours';
   import ServiceMap from './ServiceMap.svelte';
 
@@ -28,11 +29,26 @@
       matches(
         it.name,
         it.category,
+        ...it.fields.map((field) => field.name),
         ...it.readers.flatMap(({ kind, name }) => [kind, name]),
         ...among('exports', it.name),
         ...among('imports', it.name),
       ),
     ) ?? [],
+  );
+
+  const declarations = $derived({
+    aggregates:
+      catalog.data?.aggregates.filter((it) =>
+        matches(it.name, 'aggregate', ...it.events, ...it.indexes),
+      ) ?? [],
+    indexes: catalog.data?.indexes.filter((it) => matches(it.name, it.kind, 'index')) ?? [],
+    schedules:
+      catalog.data?.schedules.filter((it) => matches(it.name, 'schedule', it.command)) ?? [],
+    singletons: catalog.data?.singletons.filter((name) => matches(name, 'singleton')) ?? [],
+  });
+  const isEmpty = $derived(
+    [messages, events, ...Object.values(declarations)].every((list) => !list.length),
   );
 
   function matches(...texts: (string | null | undefined)[]): boolean {
@@ -140,16 +156,20 @@
           <Table label={t('catalog.events')}>
             <thead>
               <tr>
-                {#each ['name', 'streams', 'readers'] as const as column (column)}<th>
+                {#each ['name', 'streams', 'fields', 'readers', 'stored'] as const as column (column)}<th>
                     {t(`catalog.${column}`)}
                   </th>{/each}
                 <th class="num">{t('catalog.version')}</th>
               </tr>
             </thead>
             <tbody>
-              {#each events as { name, category, isEphemeral, readers, version } (name)}
+              {#each events as { name, category, isEphemeral, fields, readers, storedVersions, version } (name)}
                 <tr>
-                  <th scope="row"><Text value={name} /> {@render crossing('imports', name)}</th>
+                  <th scope="row">
+                    <Text value={name} />
+                    {@render crossing('imports', name)}
+                    {#if version == null}<Badge>{t('catalog.noType')}</Badge>{/if}
+                  </th>
                   <td>
                     {#if isEphemeral}
                       <Badge>{t('catalog.ephemeral')}</Badge>
@@ -160,6 +180,13 @@
                     {:else}
                       <Text mono value={category} />
                     {/if}
+                  </td>
+                  <td class="wrap">
+                    <div class="row wrap list">
+                      {#each fields as field (field.name)}
+                        <code title={field.shape}><Text value={field.name} /></code>
+                      {/each}
+                    </div>
                   </td>
                   <td class="wrap">
                     <div class="row wrap list">
@@ -174,6 +201,13 @@
                       {@render crossing('exports', name)}
                     </div>
                   </td>
+                  <td>
+                    {#each storedVersions as stored (stored)}
+                      <Badge>{t('catalog.storedVersion', { version: stored })}</Badge>
+                    {:else}
+                      <span class="dim">{t('catalog.notStored')}</span>
+                    {/each}
+                  </td>
                   <td class="num dim">{version ?? '–'}</td>
                 </tr>
               {/each}
@@ -181,7 +215,8 @@
           </Table>
         </Card>
       {/if}
-      {#if !messages.length && !events.length}
+      <Declarations {...declarations} />
+      {#if isEmpty}
         <Card>
           <Empty icon="search" title={t(words.length ? 'catalog.noMatch' : 'catalog.none')}>
             {t('catalog.hint')}

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::{Command, Output};
 
 use catga_fleet::{ServerOptions, Servers};
 use serde_json::{Value, json};
@@ -110,6 +111,28 @@ impl Site {
             stream.write_all(body.as_bytes()).unwrap();
             std::io::read_to_string(stream).unwrap()
         }
+    }
+
+    /// The catalog that the dashboard shows, once the first node has all acknowledged commands.
+    pub fn catalog(&self) -> Value {
+        let node = &self.servers.all()[0];
+        self.agent.get(format!("http://{}/api/tags", node.address())).call().unwrap();
+        let token = std::fs::read_to_string(node.options().dir.join("admin-token")).unwrap();
+        let request = self.agent.get(format!("http://{}/cluster/catalog", node.address()));
+        let mut response =
+            request.header("Authorization", format!("Bearer {}", token.trim())).call().unwrap();
+        serde_json::from_slice(&response.body_mut().read_to_vec().unwrap()).unwrap()
+    }
+
+    /// Runs `conduit check` for the running cluster.
+    pub fn check(&self) -> Output {
+        let node = &self.servers.all()[0];
+        let mut command = Command::new(env!("CARGO_BIN_EXE_conduit"));
+        command.env("DATA_DIR", &node.options().dir);
+        command
+            .args(["check", "-o", "json", "--url", &node.address().to_string()])
+            .output()
+            .unwrap()
     }
 
     /// Returns the token of a new user.

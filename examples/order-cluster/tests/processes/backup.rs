@@ -61,8 +61,8 @@ async fn a_lost_cluster_is_restored_from_its_backup() {
     for number in 0..3 {
         servers.server_mut(number).kill().expect("the node is killed");
         let dir = servers.all()[number].options().dir.display().to_string();
-        let why = run(&["sagas", "check", &dir], &[]).expect_err("it needs its peers");
-        assert!(why.contains(&dir) && why.contains("make a backup"), "{why}");
+        let output = run(&["check", &dir], &[]).expect("the build runs on the data of a member");
+        assert!(output.contains("This build can run"), "{output}");
         fs::remove_dir_all(&servers.all()[number].options().dir).expect("removed");
     }
     let own = servers.all()[0].options().dir.clone();

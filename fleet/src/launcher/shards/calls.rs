@@ -22,7 +22,7 @@ pub(super) struct ShardCalls {
 type Made = Result<ShardCalls, Box<dyn Error>>;
 
 impl ShardCalls {
-    /// For `sagas check`, which must reach no running shard.
+    /// For `check`, which must reach no running shard.
     pub(super) fn unconnected(own: Shard, names: &[String]) -> Self {
         let calls = Arc::new(MemoryCalls::new().of(&own.name));
         Self::shared(own, names, calls)

@@ -185,7 +185,10 @@ fn the_catalog_has_handlers_routes_readers_imports_and_exports() {
         let export = Export::new().contract::<WorkApi>().events::<(StockAdded,)>();
         let builder = workshop()
             .export(export.caller("office").over(calls.of("shop")))
-            .import(Import::new("stock", calls.of("shop")).contract::<StockApi>());
+            .import(Import::new("stock", calls.of("shop")).contract::<StockApi>())
+            .index(catga::Unique::new("shop.serial"))
+            .schedule("nightly", "0 3 1 1 *", Work::default)
+            .singleton("poller", |_node, _lease| std::future::pending());
         let routes = routes().route("/work", post::<Work>().for_operators());
         let site = Site::one(&host, builder, routes).await;
 
@@ -204,10 +207,18 @@ fn the_catalog_has_handlers_routes_readers_imports_and_exports() {
         let route = &catalog["messages"][3]["routes"][0];
         assert_eq!([&route["method"], &route["path"]], ["POST", "/work"]);
         let readers = json!([{ "kind": "projection", "name": "tally" }, { "kind": "subscriber", "name": "mail" }]);
-        let event = json!({
-            "name": "stock.added", "version": 1, "category": "shelf", "isEphemeral": false, "readers": readers,
-        });
-        assert_eq!(catalog["events"], json!([event]));
+        // The list also has the events of the other tests in this executable.
+        let event = items(&catalog["events"]).iter().find(|it| it["name"] == "stock.added");
+        let event = event.expect("it is listed");
+        let facts = json!([event["version"], event["category"], event["storedVersions"]]);
+        assert_eq!(facts, json!([1, "shelf", []]));
+        let of_views = items(&event["readers"]).iter().filter(|it| it["kind"] != "aggregate");
+        assert_eq!(of_views.cloned().collect::<Value>(), readers);
+        assert_eq!(catalog["indexes"], json!([{ "name": "shop.serial", "kind": "unique" }]));
+        let schedule =
+            json!({ "name": "nightly", "cron": "0 3 1 1 * UTC", "command": "shop.work" });
+        assert_eq!(catalog["schedules"], json!([schedule]));
+        assert_eq!(catalog["singletons"], json!(["poller"]));
         assert_eq!(catalog["imports"], json!([{ "application": "stock", "names": ["stock.add"] }]));
         let names = ["shop.work", "stock.added"];
         assert_eq!(catalog["exports"], json!([{ "application": "office", "names": names }]));

@@ -1,15 +1,16 @@
-use std::any::TypeId;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+//! The types with which a program reads its recorded events.
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use catga_core::{
-    Aggregate, Boundary, Decryption, Durable, Event, EventVisitor, FoldError, Handle, Plain,
-    Projection, RecordedEvent, Registrar, Request, Service, Stream, StreamEvent, StreamName,
-    StreamPlace, Subscriber, TableProjection, panic_message,
+    Aggregate, Durable, Event, EventShape, Handle, LinkedAggregate, Plain, Projection,
+    RecordedEvent, Registrar, Request, Service, Stream, StreamName, Subscriber, TableProjection,
+    linked_aggregates, linked_events,
 };
+use catga_runtime::HistoryTypes;
 
+use super::event_types::EventTypes;
 use super::view_type::ViewType;
 
 /// The types with which a program reads its recorded events, for [`check_events`](super::check_events).
@@ -43,11 +44,13 @@ use super::view_type::ViewType;
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct EventReaders {
-    types: Vec<EventType>,
-    /// Indexes into `types`, by event name.
-    by_name: BTreeMap<&'static str, Vec<usize>>,
-    /// The aggregates by the category of their streams.
-    aggregates: BTreeMap<String, Vec<Vec<(usize, StreamPlace)>>>,
+    /// The types that the program names. Each of them must read its events.
+    named: EventTypes,
+    /// All types of the executable, for the events that have no named type. One that reads an event suffices, since an
+    /// executable may have the types of several programs.
+    linked: EventTypes,
+    /// Set if the readers are those of a builder.
+    builder: Option<Arc<HistoryTypes>>,
     /// The aggregates, projections and tables that declare no events.
     silent: Vec<String>,
     views: Vec<ViewType>,
@@ -63,29 +66,29 @@ pub(super) struct DeclaredTenants {
     pub(super) has_global_people: bool,
 }
 
-/// A type-erased event type.
-#[derive(Clone, Copy)]
-struct EventType {
-    id: TypeId,
-    name: &'static str,
-    is: fn(&RecordedEvent) -> bool,
-    has_name: fn(&RecordedEvent) -> bool,
-    read: fn(&RecordedEvent) -> Result<(), FoldError>,
-    people: fn(&RecordedEvent) -> BTreeSet<Arc<str>>,
-}
-
-/// Serializes the event, since only that shows whose personal data it has.
-fn people<E: Event>(event: &RecordedEvent) -> BTreeSet<Arc<str>> {
-    let mut decryption = Decryption::default();
-    if let Ok(event) = event.decode::<E>() {
-        _ = decryption.serialize(|| rmp_serde::to_vec_named(&event));
-    }
-    decryption.missing()
-}
-
-impl fmt::Debug for EventType {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.name.fmt(f)
+#[doc(hidden)]
+impl From<HistoryTypes> for EventReaders {
+    fn from(types: HistoryTypes) -> Self {
+        let mut readers = Self::new();
+        for aggregate in &types.aggregates {
+            readers.named.add_aggregate(*aggregate);
+        }
+        for event in &types.events {
+            readers.named.add_event(*event);
+        }
+        for aggregate in linked_aggregates() {
+            readers.linked.add_aggregate(aggregate);
+        }
+        for event in linked_events() {
+            readers.linked.add_event(event);
+        }
+        readers.tenants = DeclaredTenants {
+            are_separate: types.has_tenants,
+            shared: types.shared_by_tenants.clone(),
+            has_global_people: types.person_ids_are_global,
+        };
+        readers.builder = Some(Arc::new(types));
+        readers
     }
 }
 
@@ -98,39 +101,29 @@ impl EventReaders {
     /// Adds an aggregate. It must fold each event of its streams.
     #[must_use]
     pub fn aggregate<A: Aggregate>(mut self) -> Self {
-        let mut events = Events { readers: &mut self, found: Vec::new() };
-        A::visit_events(&mut events);
-        let found = events.found;
-        if found.is_empty() {
+        let aggregate = LinkedAggregate::of::<A>();
+        if (aggregate.events)().is_empty() {
             self.silent.push(format!("the aggregate `{}`", A::CATEGORY));
         }
-        // Escaped, as in the names of streams.
-        let category = StreamName::of::<A>("").category().to_owned();
-        self.aggregates.entry(category).or_default().push(found);
+        self.named.add_aggregate(aggregate);
         self
     }
 
     /// Adds a projection.
     #[must_use]
     pub fn projection<P: Projection>(mut self) -> Self {
-        let mut events = Events { readers: &mut self, found: Vec::new() };
+        let mut events: Vec<EventShape> = Vec::new();
         P::visit_events(&mut events);
-        if events.found.is_empty() {
-            self.silent.push(format!("the projection `{}`", P::NAME));
-        }
-        self.views.push(ViewType::projection::<P>());
+        self.add_view(ViewType::projection::<P>(), events);
         self
     }
 
     /// Adds a table.
     #[must_use]
     pub fn table<T: TableProjection>(mut self) -> Self {
-        let mut events = Events { readers: &mut self, found: Vec::new() };
+        let mut events: Vec<EventShape> = Vec::new();
         T::visit_events(&mut events);
-        if events.found.is_empty() {
-            self.silent.push(format!("the table `{}`", T::NAME));
-        }
-        self.views.push(ViewType::table::<T>());
+        self.add_view(ViewType::table::<T>(), events);
         self
     }
 
@@ -170,10 +163,9 @@ impl EventReaders {
 
     /// The stored ids of the people whose data is in `event`; none if it is unreadable.
     pub(super) fn people_in(&self, event: &RecordedEvent) -> BTreeSet<Arc<str>> {
-        let indexes = self.by_name.get(&*event.name).into_iter().flatten();
-        let types = indexes.map(|index| &self.types[*index]).filter(|ty| (ty.is)(event));
-        let people_of = |ty: &EventType| catch_unwind(AssertUnwindSafe(|| (ty.people)(event)));
-        types.flat_map(|ty| people_of(ty).unwrap_or_default()).collect()
+        let mut people = self.named.people_in(event);
+        people.extend(self.linked.people_in(event));
+        people
     }
 
     /// The aggregates, projections and tables that declare no events.
@@ -186,7 +178,7 @@ impl EventReaders {
     }
 
     pub(super) fn has_aggregate(&self, category: &str) -> bool {
-        self.aggregates.contains_key(category)
+        self.named.has_aggregate(category) || self.linked.has_aggregate(category)
     }
 
     /// Reads `event` as all its readers do, without running the methods that fold it.
@@ -194,92 +186,53 @@ impl EventReaders {
     /// # Errors
     /// When a reader fails, or the event has no reader.
     pub(super) fn read(&self, event: &RecordedEvent) -> Result<(), String> {
-        let indexes = self.by_name.get(&*event.name).map_or(&[][..], Vec::as_slice);
-        let mut is_read = false;
-        for index in indexes {
-            let ty = &self.types[*index];
-            if (ty.is)(event) {
-                read(ty, event)?;
-                is_read = true;
+        let category = event.meta.stream.category();
+        let mut is_imported = false;
+        if let Some(builder) = &self.builder {
+            if builder.is_retired(event) {
+                return Ok(());
             }
+            is_imported = builder.imported.contains(category);
         }
-        match self.aggregates.get(event.meta.stream.category()) {
-            Some(aggregates) => {
-                aggregates.iter().try_for_each(|steps| self.check_place(steps, event))
-            }
-            None if is_read => Ok(()),
-            None => Err("no type reads this event, and its stream has no aggregate".to_owned()),
+        // A program declares only those events and fields of another application that it needs, and loads no copy.
+        if is_imported {
+            return self.named.read(event, false).into_iter().collect();
         }
+
+        let is_read = self.verdict(|types| types.read(event, true))?;
+        let is_folded = self.verdict(|types| types.fold(event))?;
+        if is_read || is_folded {
+            return Ok(());
+        }
+        Err(format!(
+            "no type reads this event, and its stream has no aggregate; if it was renamed, declare a past schema with \
+             this name, and otherwise add `.retired_event(\"{}\")` to the builder",
+            event.name
+        ))
     }
 
-    /// Checks that the aggregate with these steps accepts `event` at its place in the stream.
-    fn check_place(
+    /// Fails if a named type fails in `attempt`, or if there is none and all linked types fail. Returns false if no type
+    /// has taken part.
+    fn verdict(
         &self,
-        steps: &[(usize, StreamPlace)],
-        event: &RecordedEvent,
-    ) -> Result<(), String> {
-        let (name, meta) = (&event.name, &event.meta);
-        let begins_again = event.boundary() == Some(Boundary::BeginAgain);
-        let (mut has_state, mut is_folded) = (meta.version > 1 && !begins_again, false);
-        for (index, place) in steps {
-            let ty = &self.types[*index];
-            if !(ty.has_name)(event) {
-                continue;
-            }
-            if !(ty.is)(event) {
-                read(ty, event)?;
-            }
-            let misplaced = match place {
-                StreamPlace::First if has_state => Some(FoldError::not_again(name, meta)),
-                StreamPlace::Later if !has_state => Some(FoldError::not_first(name, meta)),
-                _ => None,
-            };
-            if let Some(error) = misplaced {
-                return Err(error.reason().to_owned());
-            }
-            (has_state, is_folded) = (true, true);
+        attempt: impl Fn(&EventTypes) -> Vec<Result<(), String>>,
+    ) -> Result<bool, String> {
+        let of_named = attempt(&self.named);
+        if !of_named.is_empty() {
+            return of_named.into_iter().collect::<Result<(), _>>().map(|()| true);
         }
-        if is_folded { Ok(()) } else { Err(FoldError::unknown(event).reason().to_owned()) }
+        let of_linked = attempt(&self.linked).into_iter().reduce(Result::or);
+        of_linked.transpose().map(|read| read.is_some())
     }
 
-    /// Registers the type `E` if it is new, and returns its index.
-    fn add<E: Event>(&mut self) -> usize {
-        let id = TypeId::of::<E>();
-        if let Some(index) = self.types.iter().position(|known| known.id == id) {
-            return index;
+    fn add_view(&mut self, view: ViewType, events: Vec<EventShape>) {
+        if events.is_empty() {
+            self.silent.push(format!("the {} `{}`", view.kind, view.name));
         }
-        let read = |event: &RecordedEvent| event.decode::<E>().map(drop);
-        let (is, has_name) = (RecordedEvent::is::<E>, RecordedEvent::has_name_of::<E>);
-        self.types.push(EventType { id, name: E::NAME, is, has_name, read, people: people::<E> });
-        let index = self.types.len() - 1;
-        for name in E::NAMES {
-            let indexes = self.by_name.entry(name).or_default();
-            // Past schemas may share a name.
-            if indexes.last() != Some(&index) {
-                indexes.push(index);
-            }
+        for event in events {
+            self.named.add_event(event);
         }
-        index
-    }
-}
-
-/// Decodes the event. The program's code that upcasts it may panic.
-fn read(ty: &EventType, event: &RecordedEvent) -> Result<(), String> {
-    match catch_unwind(AssertUnwindSafe(|| (ty.read)(event))) {
-        Ok(read) => read.map_err(|error| error.reason().to_owned()),
-        Err(panic) => Err(format!("reading it panics: {}", panic_message(&*panic))),
-    }
-}
-
-/// Collects the events of one aggregate or projection.
-struct Events<'a> {
-    readers: &'a mut EventReaders,
-    found: Vec<(usize, StreamPlace)>,
-}
-
-impl EventVisitor for Events<'_> {
-    fn visit<E: StreamEvent>(&mut self, place: StreamPlace) {
-        self.found.push((self.readers.add::<E>(), place));
+        self.views.push(view);
     }
 }
 
@@ -306,7 +259,7 @@ impl<S: Service> Registrar<S> for Subscribers<'_> {
     fn subscriber<H: Subscriber>(&mut self, _make: fn(Arc<S>) -> H) {
         // Ephemeral events are never recorded.
         if !H::Event::EPHEMERAL {
-            self.readers.add::<H::Event>();
+            self.readers.named.add_event(EventShape::of::<H::Event>());
         }
     }
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use catga_core::{Fault, RecordedEvent, StreamName, person_record, split_owner};
 use catga_journal::Which;
+use serde::{Deserialize, Serialize};
 
 use super::{EventReaders, RESERVED, read_all_events};
 
@@ -20,7 +21,8 @@ const NAMED_MAX: usize = 100;
 pub(super) const ASSIGNED: &str = "catga.tenant.assigned";
 
 /// The streams and people of a history that do not belong to exactly one tenant.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct TenantSurvey {
     /// For each aggregate, the number of streams in which several tenants have recorded events.

@@ -90,7 +90,9 @@ impl UntypedBuilder {
         }
 
         let mut builder = Self { options, backend, steps };
-        builder.apply_backup_settings(settings.as_deref(), &mut faults);
+        if !builder.options.is_trial {
+            builder.apply_backup_settings(settings.as_deref(), &mut faults);
+        }
 
         // Queue a step that reports the faults found above. It also extends each fault about a limit with the file or
         // variable that set the bad value. Those faults exist by then, since the limits are checked before any step

@@ -12,7 +12,7 @@ use catga_host::{BoxFuture, Environment, StopSignals, TokioHost};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;
-use super::{Builder, DEFAULT_NAME, Options, UntypedBuilder, help};
+use super::{Builder, CHECK_VARIABLE, DEFAULT_NAME, Options, UntypedBuilder, help};
 use crate::base::limits::check_limits;
 use crate::base::supervisor::is_hold_requested;
 use crate::leases::singleton::Singleton;
@@ -109,6 +109,10 @@ impl UntypedBuilder {
             let has_config = self.options.config_override.is_some();
             help::check_arguments(has_config)?;
 
+            if let Some(dir) = std::env::var_os(CHECK_VARIABLE).filter(|dir| !dir.is_empty()) {
+                return Err(Box::pin(self.answer_check(dir.into())).await);
+            }
+
             let signals_of_program = self.options.signals.take();
             let program_handles_signals = signals_of_program.is_some();
             let signals = signals_of_program.or_else(StopSignals::listen_as_first_process);
@@ -155,7 +159,7 @@ impl UntypedBuilder {
 
     /// Boxes [`check_and_open`](Self::check_and_open), so that its future is compiled once in this crate, and not again
     /// in each program that uses a generic caller such as `rehearse`.
-    fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
+    pub(super) fn open(self) -> BoxFuture<'static, Result<Starting, StartError>> {
         Box::pin(self.check_and_open())
     }
 
@@ -196,6 +200,7 @@ impl UntypedBuilder {
             }
         }
         Singleton::check(&assembly.singletons, &mut assembly.wiring.faults);
+        assembly.wiring.inventory.add_timed_work(&assembly.schedules, &assembly.singletons);
         let handled_by = std::mem::take(&mut assembly.handled_by);
         assembly.wiring.check_contracts(|message| handled_by.contains_key(&message));
 
@@ -228,6 +233,7 @@ impl UntypedBuilder {
             is_held,
             is_service,
             durability,
+            is_trial: options.is_trial,
             saga_id_salt,
             backups,
             backup_gate,

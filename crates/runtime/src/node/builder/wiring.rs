@@ -309,7 +309,7 @@ impl Wiring {
     /// ```
     pub fn aggregate<A: Aggregate>(&mut self) {
         A::visit_events(&mut self.schemas);
-        A::visit_events(&mut self.inventory.reader("aggregate", A::CATEGORY));
+        self.inventory.add_aggregate::<A>();
         self.views.add_aggregate(DeclaredEvents::of(&[], A::visit_events));
         self.declared.add_aggregate::<A>();
         // The condition is constant, so that a program without indexes does not contain their code.

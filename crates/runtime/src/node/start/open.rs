@@ -27,6 +27,7 @@ impl Starting {
     pub(super) async fn open(&mut self) -> Result<Arc<Commands>, StartError> {
         if let Some(command) = self.assembly.remote.first()
             && self.parts.peers.is_none()
+            && !self.is_trial
         {
             return Err(balancing::without_peers(command));
         }

@@ -103,3 +103,30 @@ fn a_new_version_is_refused_on_a_node_without_data_and_on_a_restored_backup() {
         assert!(why.to_string().contains("would lack forgotten events"), "{why}");
     });
 }
+
+#[test]
+fn the_check_of_a_backup_tells_beforehand_that_a_new_version_is_refused() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let root = dir.path().to_owned();
+    run(1, async move |host| {
+        release::<First>(&host, FORGETTING, |it| it.0).await;
+        let node = with::<First>().host(host.clone()).data_dir("/data").start().await;
+        node.expect("it starts").backup("/backups").await.expect("a backup");
+        for path in host.disk().paths().iter().filter(|path| path.starts_with("/backups")) {
+            let Ok(contents) = host.disk().contents(path) else { continue };
+            let copy = root.join(path.strip_prefix("/").expect("an absolute path"));
+            std::fs::create_dir_all(copy.parent().expect("a directory")).expect("created");
+            std::fs::write(copy, contents).expect("written");
+        }
+    });
+
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let refusals = |release: catga::Builder, copy: &str| {
+        let backups = dir.path().join("backups");
+        let check = catga::tools::check_release(release, backups, None, dir.path().join(copy));
+        runtime.block_on(check).expect("checked").refusals.concat()
+    };
+    assert_eq!(refusals(with::<First>(), "1"), "");
+    assert!(refusals(with::<Second>(), "2").contains("CATGA_ACCEPT=d8337ab8"));
+    assert_eq!(refusals(with::<Accepted>(), "3"), "");
+}

@@ -97,6 +97,21 @@ impl Copier {
         Ok(())
     }
 
+    /// Returns a warning if only the source can tell whether the start is refused.
+    pub(crate) async fn unchecked_types(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<Option<String>, Fault> {
+        let application = &self.link.application;
+        let record = ImportRecord::read(journal, application).await?;
+        let Some(added) = self.added_types(journal, &record).await? else { return Ok(None) };
+        Ok(Some(format!(
+            "this release adds the events `{}` to the import of `{application}`, which was not asked. If it has earlier \
+             ones, the start is refused, unless the import has their types in `.events_from_now::<(…,)>()`",
+            added.events.join("`, `")
+        )))
+    }
+
     /// Fails if this release adds a type to `record` of which the copy has passed events.
     pub(super) async fn check_added_types(
         &self,

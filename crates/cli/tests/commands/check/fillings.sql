@@ -1,0 +1,1 @@
+create table fillings (cents bigint not null);

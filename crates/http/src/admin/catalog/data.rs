@@ -1,0 +1,128 @@
+//! Lists the events and aggregates of a program: those that its builder names, those that are only linked into
+//! its executable, and those that only the journal has.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use catga_core::{LinkedAggregate, Shape, linked_aggregates, linked_events};
+use catga_runtime::{EntryKind, Inventory, StoredCatalog};
+use serde::Serialize;
+
+/// The prefix of Catga's own streams, which are in each executable.
+const RESERVED: &str = "catga.";
+
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogEvent))]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Event {
+    name: String,
+    /// Null if the program has no type for it.
+    version: Option<u32>,
+    /// The category of its stream.
+    category: Option<String>,
+    is_ephemeral: bool,
+    fields: Vec<Field>,
+    /// The versions that the catalog in the journal has.
+    stored_versions: Vec<u32>,
+    readers: Vec<Reader>,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogField))]
+struct Field {
+    name: String,
+    /// What it holds, for people.
+    shape: String,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogReader))]
+struct Reader {
+    /// `aggregate`, `projection`, `table`, `subscriber` or `outbox`.
+    kind: &'static str,
+    name: &'static str,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaCatalogAggregate))]
+pub(super) struct Aggregate {
+    name: &'static str,
+    /// The events that it folds.
+    events: Vec<&'static str>,
+    /// Its methods with `#[index]`.
+    indexes: Vec<&'static str>,
+}
+
+impl From<&LinkedAggregate> for Aggregate {
+    fn from(aggregate: &LinkedAggregate) -> Self {
+        let events: BTreeSet<_> = (aggregate.events)().iter().map(|event| event.name).collect();
+        let methods = aggregate.indexing.into_iter().flat_map(|indexing| indexing.methods);
+        Self {
+            name: aggregate.category,
+            events: events.into_iter().collect(),
+            indexes: methods.map(|method| method.name).collect(),
+        }
+    }
+}
+
+/// All aggregates, by name. Of two with one name, that of the builder counts.
+pub(super) fn aggregates(inventory: &Inventory) -> Vec<Aggregate> {
+    let linked = linked_aggregates().filter(|aggregate| !aggregate.category.starts_with(RESERVED));
+    let all = linked.chain(inventory.aggregates.iter().copied());
+    let by_name: BTreeMap<_, _> = all.map(|aggregate| (aggregate.category, aggregate)).collect();
+    by_name.values().map(Aggregate::from).collect()
+}
+
+/// All events, by name.
+pub(super) fn events(
+    inventory: &Inventory,
+    aggregates: &[Aggregate],
+    stored: &StoredCatalog,
+) -> Vec<Event> {
+    let mut events: BTreeMap<String, Event> = BTreeMap::new();
+    // A later source replaces what an earlier one has said of an event.
+    let entries = stored.entries.iter().filter(|entry| entry.kind == EntryKind::Event);
+    for entry in entries.filter(|entry| !entry.name.starts_with(RESERVED)) {
+        let event = named(&mut events, &entry.name);
+        event.category = Some(entry.category.clone());
+        event.fields = fields_of(&entry.shape);
+        event.stored_versions.push(entry.version);
+        event.stored_versions.sort_unstable();
+        event.stored_versions.dedup();
+    }
+    for shape in linked_events().filter(|shape| !shape.name.starts_with(RESERVED)) {
+        let event = named(&mut events, shape.name);
+        event.version = Some(shape.version);
+        event.category = shape.categories.first().map(ToString::to_string);
+        event.fields = fields_of(&shape.schema.shape());
+    }
+    for (name, declared) in &inventory.events {
+        let event = named(&mut events, name);
+        event.version = declared.version.or(event.version);
+        event.category = declared.category.map(ToOwned::to_owned).or(event.category.take());
+        event.is_ephemeral = declared.is_ephemeral;
+        event.readers =
+            declared.readers.iter().map(|&(kind, name)| Reader { kind, name }).collect();
+        if let Some(shape) = &declared.shape {
+            event.fields = fields_of(&shape.schema.shape());
+        }
+    }
+    for aggregate in aggregates {
+        for name in &aggregate.events {
+            let readers = &mut named(&mut events, name).readers;
+            let reader = Reader { kind: "aggregate", name: aggregate.name };
+            if !readers.contains(&reader) {
+                readers.insert(0, reader);
+            }
+        }
+    }
+    events.into_values().collect()
+}
+
+fn named<'a>(events: &'a mut BTreeMap<String, Event>, name: &str) -> &'a mut Event {
+    let new = || Event { name: name.to_owned(), ..Event::default() };
+    events.entry(name.to_owned()).or_insert_with(new)
+}
+
+fn fields_of(shape: &Shape) -> Vec<Field> {
+    shape.fields().into_iter().map(|(name, shape)| Field { name, shape }).collect()
+}
