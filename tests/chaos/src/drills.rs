@@ -4,7 +4,9 @@
 //! operator recovers by the [command line](tool), and an audit then compares each order and repeats its key.
 
 mod audit;
+mod beside_broker;
 mod database;
+mod dump;
 mod empty_start;
 mod production;
 mod rehearsal;
@@ -44,13 +46,18 @@ pub enum Drill {
     Rehearsal,
     /// A service's own PostgreSQL is restored while its replicas run
     Database,
+    /// A service's own PostgreSQL is restored while its replicas are stopped
+    Dump,
+    /// A restored copy runs beside production, with the queue of its NATS
+    BesideBroker,
 }
 
 impl Drill {
     /// Runs the drill in `dir`, an absolute path that must not exist. The logs stay there, and the data directories do
     /// if the drill fails.
     ///
-    /// `program` is the absolute path of `order-cluster`. [`Drill::Database`] runs the `own-database` beside it.
+    /// `program` is the absolute path of `order-cluster`. [`Drill::Database`] and [`Drill::Dump`] run the
+    /// `own-database` beside it.
     ///
     /// # Errors
     /// If the harness fails.
@@ -69,6 +76,8 @@ impl Drill {
                 let example = program.with_file_name("own-database");
                 Box::pin(database::run(&example, dir)).await
             }
+            Self::Dump => Box::pin(dump::run(&program.with_file_name("own-database"), dir)).await,
+            Self::BesideBroker => Box::pin(beside_broker::run(program, dir)).await,
         };
         let report = match ended {
             Ok(report) => report,
@@ -90,6 +99,8 @@ impl fmt::Display for Drill {
             Self::Snapshot => "snapshot",
             Self::Rehearsal => "rehearsal",
             Self::Database => "database",
+            Self::Dump => "dump",
+            Self::BesideBroker => "beside-broker",
         })
     }
 }

@@ -114,7 +114,7 @@ struct Options {
     #[arg(default_value_t = 128, default_value_if("soak", IsPresent, "8192"))]
     #[arg(value_parser = value_parser!(u32).range(2..=65_536))]
     segment_kib: u32,
-    /// Run this drill, or all. `database` runs the `own-database` beside the program of the nodes
+    /// Run this drill, or all. `database` and `dump` run the `own-database` beside the program of the nodes
     #[arg(long, value_name = "NAME", conflicts_with_all = NOT_FOR_DRILLS)]
     drill: Option<Option<Drill>>,
     /// Be a node of the workload

@@ -29,10 +29,16 @@ pub(crate) fn last_note(incarnation: u64) -> String {
     )
 }
 
-/// The SQL expression that tells `table` from its copies: a restored dump has another OID, and a database from a
-/// template another name. A restart, a failover, `vacuum full` and `pg_upgrade` change neither.
+/// The SQL expression for the number that `initdb` has given the server, and that its standbys share. It is null if the
+/// role may not read it. A plain call would fail then even in a branch that is not taken.
+const SERVER: &str = "case when has_function_privilege(to_regprocedure('pg_control_system()'), 'execute')
+    then substring(query_to_xml('select system_identifier from pg_control_system()', false, true, '')::text
+        from '>(-?[0-9]+)<') end";
+
+/// The SQL expression that tells `table` from its copies: a restored dump has another OID or another server, and a
+/// database from a template another name. A restart, a failover and `vacuum full` change none of them.
 pub(crate) fn identity(table: &str) -> String {
-    format!("concat_ws(' ', '{table}'::regclass::oid, current_database())")
+    format!("concat_ws(' ', '{table}'::regclass::oid, current_database(), {SERVER})")
 }
 
 /// The SQL expression that changes whenever the database may have gone back in time.

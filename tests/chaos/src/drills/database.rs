@@ -1,8 +1,8 @@
 //! The PostgreSQL of a service is restored from a dump while two replicas run. They write the journal back, and hold
-//! their inbox until the operator resumes it. Each new order then gets its saga.
+//! all work until the operator resumes it. Each new order then gets its saga.
 
-mod audit;
-mod replicas;
+pub(super) mod audit;
+pub(super) mod replicas;
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,10 +15,10 @@ use self::replicas::Replicas;
 use super::{CLIENTS, DrillReport, PATIENCE};
 
 /// The number of orders between two steps.
-const ORDERS: usize = 60;
+pub(super) const ORDERS: usize = 60;
 
 /// Slow enough that the sagas of an unoptimized build keep up.
-const PAUSE: Duration = Duration::from_millis(250);
+pub(super) const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     let mut replicas = Replicas::start(program, dir).await?;
@@ -45,9 +45,9 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     drop(suspension);
 
     PATIENCE
-        .until("a finding says that the inbox waits for `resume`", async || {
+        .until("a finding says that all work waits for `resume`", async || {
             replicas.processes.check_running()?;
-            Ok(replicas.is_inbox_held().await?.then_some(()))
+            Ok(replicas.is_held().await?.then_some(()))
         })
         .await?;
     clients.wait_for(ORDERS).await?;

@@ -55,6 +55,7 @@ impl Bank {
         let (service, data) = (bank.clone(), DataDir::new(dir).segment_bytes(4096));
         let builder = Catga::builder().name("bank").service(|_| service).data_dir(data);
         let node = builder.start().await.expect("it starts");
+        node.resume_restored().await.expect("resumed");
         for it in node.dead_letters("charge").await.expect("listed") {
             node.retry_dead_letter("charge", it.position, it.index).await.expect("recorded");
         }

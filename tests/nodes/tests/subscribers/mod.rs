@@ -8,6 +8,7 @@ mod cluster_subscribers;
 mod concurrency;
 mod delivery;
 mod golden;
+mod holds;
 mod keys;
 mod letters;
 mod mirror;

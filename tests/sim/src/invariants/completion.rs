@@ -69,7 +69,11 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
         "view-refolding" => {
             excuses.has_disk_refused && finding.message.ends_with("MiB of free disk space")
         }
-        "subscriber-missed-events" => excuses.may_miss_events(),
+        // Only this check knows whether the pause has an excuse. The next one finds the subscriber running.
+        "subscriber-paused" if finding.message.contains("missed events") && excuses.may_miss_events() => {
+            node.resume_subscriber(&finding.parameters["subscriber"]);
+            false
+        }
         "view-unproven" => {
             excuses.has_retried_rows
                 && finding.parameters.get("table").is_some_and(|it| it == TABLE)

@@ -59,10 +59,6 @@ async fn act(node: &Node, finding: &Finding, world: &World) -> Result<(), Fault>
             node.pauses().resume(kind, parameter("name")).await?;
         }
         "restored-jobs-held" => resume(node, world).await?,
-        // A backup may have no jobs, and then only the waiters for leases tell of it.
-        "work-failing" if finding.message.ends_with("until `resume`") => {
-            resume(node, world).await?
-        }
         _ => {}
     }
     Ok(())

@@ -15,18 +15,18 @@ const REPEAT: &str = "select count(*) from (
 ) sent";
 
 /// What the drill has seen up to the restore.
-pub(super) struct Disaster {
-    pub(super) dump_began: Instant,
-    pub(super) dumped: Vec<Row>,
+pub(in crate::drills) struct Disaster {
+    pub(in crate::drills) dump_began: Instant,
+    pub(in crate::drills) dumped: Vec<Row>,
     /// The sagas that had ended before the restore.
-    pub(super) sagas: Vec<Saga>,
+    pub(in crate::drills) sagas: Vec<Saga>,
     /// No request was under way at this time.
-    pub(super) restored: Instant,
+    pub(in crate::drills) restored: Instant,
 }
 
 impl Disaster {
     /// Returns `row` as the dump has it.
-    pub(super) fn in_dump(&self, row: &Row) -> Option<&Row> {
+    pub(in crate::drills) fn in_dump(&self, row: &Row) -> Option<&Row> {
         self.dumped.iter().find(|dumped| dumped.number == row.number)
     }
 
@@ -37,7 +37,7 @@ impl Disaster {
     }
 }
 
-pub(super) async fn run(
+pub(in crate::drills) async fn run(
     replicas: &Replicas,
     disaster: &Disaster,
     requests: &[Attempt],

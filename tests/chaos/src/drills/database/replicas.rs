@@ -18,48 +18,48 @@ use crate::drills::{DATA, PATIENCE};
 const REPLICAS: usize = 2;
 
 /// The first stock of the product, and the first balance of the customer. A piece costs a cent.
-pub(super) const PLENTY: i64 = 1_000_000_000;
+pub(in crate::drills) const PLENTY: i64 = 1_000_000_000;
 
 /// `pg_restore` may lose a deadlock against a step or the inbox. Its transaction then changes nothing.
 const RESTORE_ATTEMPTS: usize = 10;
 
 /// Returns the request for an order. Its quantity identifies it, since a restored sequence repeats the ids.
-pub(super) fn order(number: usize) -> Call {
+pub(in crate::drills) fn order(number: usize) -> Call {
     Call::post("/orders", &json!({ "customer": "drill", "product": "drill", "quantity": number }))
 }
 
 /// An order in the shop's table.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(super) struct Row {
+pub(in crate::drills) struct Row {
     #[serde(rename = "quantity")]
-    pub(super) number: usize,
-    pub(super) id: i64,
+    pub(in crate::drills) number: usize,
+    pub(in crate::drills) id: i64,
     /// The key of its saga.
-    pub(super) key: String,
-    pub(super) state: String,
+    pub(in crate::drills) key: String,
+    pub(in crate::drills) state: String,
 }
 
 impl Row {
-    pub(super) fn is_open(&self) -> bool {
+    pub(in crate::drills) fn is_open(&self) -> bool {
         self.state == "placed"
     }
 
-    pub(super) fn is_paid(&self) -> bool {
+    pub(in crate::drills) fn is_paid(&self) -> bool {
         self.state == "paid"
     }
 }
 
 /// A saga as the dashboard lists it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(super) struct Saga {
-    pub(super) key: String,
+pub(in crate::drills) struct Saga {
+    pub(in crate::drills) key: String,
     /// `reply` if it has fulfilled its order.
-    pub(super) outcome: Option<String>,
+    pub(in crate::drills) outcome: Option<String>,
 }
 
-pub(super) struct Replicas {
+pub(in crate::drills) struct Replicas {
     /// Declared first, so that they end before their database.
-    pub(super) processes: Servers,
+    pub(in crate::drills) processes: Servers,
     operator: Tool,
     psql: Tool,
     pg_dump: Tool,
@@ -69,7 +69,7 @@ pub(super) struct Replicas {
 }
 
 impl Replicas {
-    pub(super) async fn start(program: &Path, dir: &Path) -> Result<Self> {
+    pub(in crate::drills) async fn start(program: &Path, dir: &Path) -> Result<Self> {
         let postgres = Postgres::start(&[])?;
         let token = ("ADMIN_TOKEN", OPERATOR_TOKEN.to_owned());
         let mut processes = Vec::new();
@@ -106,16 +106,21 @@ impl Replicas {
     }
 
     /// Stops a replica, and starts it with an empty data directory.
-    pub(super) async fn replace_replica(&mut self, index: usize) -> Result<()> {
+    pub(in crate::drills) async fn replace_replica(&mut self, index: usize) -> Result<()> {
+        self.processes.server_mut(index).stop().await?;
+        self.start_empty(index).await
+    }
+
+    /// Starts a stopped replica with an empty data directory.
+    pub(in crate::drills) async fn start_empty(&mut self, index: usize) -> Result<()> {
         let replica = self.processes.server_mut(index);
-        replica.stop().await?;
         let dir = &replica.options().dir;
         fs::remove_dir_all(dir).with_context(|| format!("remove {}", dir.display()))?;
         start_replica(replica).await
     }
 
     /// Dumps the database. Returns the orders in the dump, which a second database has loaded.
-    pub(super) async fn dump(&self) -> Result<Vec<Row>> {
+    pub(in crate::drills) async fn dump(&self) -> Result<Vec<Row>> {
         let url = self.postgres.url();
         of_harness(&self.pg_dump, &["--format=custom", "--file=shop.dump", &url]).await?;
         self.sql("create database postgres_copy").await?;
@@ -125,7 +130,7 @@ impl Replicas {
     }
 
     /// Drops all tables and loads the dump, in one transaction.
-    pub(super) async fn restore(&self) -> Result<()> {
+    pub(in crate::drills) async fn restore(&self) -> Result<()> {
         let url = self.postgres.url();
         let words = ["--clean", "--single-transaction", "--dbname", &url, "shop.dump"];
         for _ in 1..RESTORE_ATTEMPTS {
@@ -136,8 +141,8 @@ impl Replicas {
         self.pg_restore.run(&words).await.map(drop)
     }
 
-    /// Returns true if `status` shows the finding of a held inbox at one of the replicas.
-    pub(super) async fn is_inbox_held(&self) -> Result<bool> {
+    /// Returns true if `status` shows the finding of a hold at one of the replicas.
+    pub(in crate::drills) async fn is_held(&self) -> Result<bool> {
         for index in 0..REPLICAS {
             let words = ["status", "--at", &self.at(index), "-o", "json"];
             // The command fails while the replica writes the journal back.
@@ -145,7 +150,7 @@ impl Replicas {
             let status: Value = serde_json::from_str(&output).unwrap_or_default();
             for finding in status["health"]["findings"].as_array().into_iter().flatten() {
                 let message = finding["message"].as_str().unwrap_or_default();
-                if finding["code"] == "work-failing" && message.contains("`resume`") {
+                if finding["code"] == "restored-jobs-held" && message.contains("`resume`") {
                     return Ok(true);
                 }
             }
@@ -153,7 +158,7 @@ impl Replicas {
         Ok(false)
     }
 
-    pub(super) async fn resume(&self) -> Result<()> {
+    pub(in crate::drills) async fn resume(&self) -> Result<()> {
         self.operator.run(&["resume", "--at", &self.at(0)]).await.map(drop)
     }
 
@@ -162,7 +167,7 @@ impl Replicas {
     }
 
     /// Runs `statements` in one transaction. Returns the values of the result.
-    pub(super) async fn sql(&self, statements: &str) -> Result<String> {
+    pub(in crate::drills) async fn sql(&self, statements: &str) -> Result<String> {
         self.sql_at(&self.postgres.url(), statements).await
     }
 
@@ -171,7 +176,7 @@ impl Replicas {
         Ok(of_harness(&self.psql, &words).await?.trim().to_owned())
     }
 
-    pub(super) async fn rows(&self) -> Result<Vec<Row>> {
+    pub(in crate::drills) async fn rows(&self) -> Result<Vec<Row>> {
         self.rows_at(&self.postgres.url()).await
     }
 
@@ -181,7 +186,7 @@ impl Replicas {
     }
 
     /// Waits until no order is a row, a send or an open saga, and all replicas list the same sagas. Returns those.
-    pub(super) async fn wait_until_idle(&self) -> Result<Vec<Saga>> {
+    pub(in crate::drills) async fn wait_until_idle(&self) -> Result<Vec<Saga>> {
         // An order passes through these three in this order, so none slips between two of the checks.
         PATIENCE
             .until("the inbox is empty, and all sagas have ended", async || {
@@ -206,7 +211,7 @@ impl Replicas {
     }
 
     /// Returns the ended sagas of a replica, sorted by key.
-    pub(super) async fn ended_sagas(&self, index: usize) -> Result<Vec<Saga>> {
+    pub(in crate::drills) async fn ended_sagas(&self, index: usize) -> Result<Vec<Saga>> {
         let mut sagas = Vec::new();
         let mut from = String::new();
         loop {

@@ -154,7 +154,7 @@ fn a_projection_is_not_counted_for_compacted_events_of_other_categories() {
 }
 
 #[test]
-fn compacted_events_are_a_finding_only_for_a_subscriber_that_was_left_out() {
+fn compacted_events_pause_only_a_subscriber_that_was_left_out() {
     struct Display;
 
     #[service]
@@ -186,11 +186,14 @@ fn compacted_events_are_a_finding_only_for_a_subscriber_that_was_left_out() {
             host.power_cut().await;
             let node = start(true).await;
             host.sleep(SECOND).await;
-            let findings = node.health().findings;
-            assert_eq!(
-                findings.iter().any(|it| it.code == "subscriber-missed-events"),
-                is_left_out
-            );
+            let is_paused = || {
+                let mut findings = node.health().findings.into_iter();
+                findings.any(|it| it.code == "subscriber-paused" && it.message.contains("missed events"))
+            };
+            assert_eq!(is_paused(), is_left_out);
+            assert_eq!(node.resume_subscriber("display"), is_left_out);
+            host.sleep(SECOND).await;
+            assert!(!is_paused());
         });
     }
 }

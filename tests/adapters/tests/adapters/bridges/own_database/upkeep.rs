@@ -47,7 +47,7 @@ async fn a_restored_journal_gets_the_rows_that_its_backup_lacks_once_it_is_resum
     for (name, waiting) in [("second", "1"), ("third", "0")] {
         restore(&backups, Which::Latest, dir.path().join(name), name).await.expect("restored");
         let node = start(name).await;
-        WAIT.until("the inbox waits", || is_degraded_by(&node, "rows wait until `resume`")).await;
+        WAIT.until("the inbox waits", || is_degraded_by(&node, "wait until `resume`")).await;
         assert_eq!(db.run("select count(*) from catga.commands").await, waiting);
         node.resume_restored().await.expect("resumed");
         let journal = node.position().incarnation.cast_signed();
@@ -124,8 +124,35 @@ async fn cleaning_keeps_the_steps_that_open_work_may_need() {
         )
         .await;
         let node = start().await;
+        // The rows have lost their times, so the database seems to have gone back.
+        node.resume_restored().await.expect("resumed");
         db.wait_until("select count(*) from catga.taken", "1").await;
         assert_eq!(db.run("select key from catga.steps order by key").await, kept, "{open}");
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cleaning_keeps_all_steps_beside_an_application_without_an_inbox() {
+    let db = Database::start().await;
+    let servers = catga::Servers::from(catga::Postgres::new(db.server.url())).app("billing");
+    let servers = servers.listen_for_peers((std::net::Ipv4Addr::LOCALHOST, 0));
+    let billing = ledger().servers(servers).start().await.expect("it starts");
+    billing.shutdown().await;
+    db.run("insert into catga.steps values ('old', 'done', now() - interval '90 days')").await;
+
+    let dir = tempfile::tempdir().expect("a directory");
+    for (change, kept) in [("select 1", "old"), ("drop schema catga_billing cascade", "")] {
+        db.run(change).await;
+        // A cleaning ends with this table.
+        db.run(
+            "insert into catga.taken (n, id, name, body, sent_in, taken_by, origin, journal, journal_offset, at)
+             values (1, gen_random_uuid(), 'a', '', '1', 'in', 1, 1, 1, now() - interval '9 days')",
+        )
+        .await;
+        let node = ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+        db.wait_until("select count(*) from catga.taken", "0").await;
+        assert_eq!(db.run("select key from catga.steps").await, kept);
         node.shutdown().await;
     }
 }
