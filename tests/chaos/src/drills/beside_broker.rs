@@ -72,7 +72,8 @@ impl Shop {
 pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     let nats = Nats::start("")?;
     let broker = jetstream::new(async_nats::connect(nats.url()).await?);
-    let worker = consumer::pull::Config { durable_name: Some("shop".to_owned()), ..Default::default() };
+    let worker =
+        consumer::pull::Config { durable_name: Some("shop".to_owned()), ..Default::default() };
     create_stream(&broker, "orders").await?.create_consumer(worker).await?;
     let mut published = create_stream(&broker, "booked").await?;
 
@@ -103,17 +104,24 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     production.shutdown().await;
 
     let orders_that = |is_wrong: &dyn Fn(u64) -> bool| -> Vec<String> {
-        (0..2 * ORDERS).filter(|order| is_wrong(*order)).map(|order| format!("order {order}")).collect()
+        (0..2 * ORDERS)
+            .filter(|order| is_wrong(*order))
+            .map(|order| format!("order {order}"))
+            .collect()
     };
     let times_booked = |order: u64| in_production.iter().filter(|booked| **booked == order).count();
     let messages = published.info().await?.state.messages;
-    let surplus: Vec<_> = (2 * ORDERS..messages).map(|number| format!("message {number}")).collect();
+    let surplus: Vec<_> =
+        (2 * ORDERS..messages).map(|number| format!("message {number}")).collect();
 
     let mut report = DrillReport::default();
     report.count("kept", in_production.len());
     report.forbid("lost", &orders_that(&|order| times_booked(order) == 0));
     report.forbid("doubled", &orders_that(&|order| times_booked(order) > 1));
-    report.forbid("taken by the copy", &orders_that(&|order| order >= ORDERS && in_copy.contains(&order)));
+    report.forbid(
+        "taken by the copy",
+        &orders_that(&|order| order >= ORDERS && in_copy.contains(&order)),
+    );
     report.forbid("published by the copy", &surplus);
     Ok(report)
 }

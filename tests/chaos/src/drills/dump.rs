@@ -39,7 +39,10 @@ pub(super) async fn run(program: &Path, dir: &Path) -> Result<DrillReport> {
     clients.wait_for(ORDERS).await?;
     for row in replicas.rows().await? {
         if !row.is_open() && disaster.in_dump(&row) != Some(&row) {
-            return Err(violation(format!("the held replicas have ended the order {}", row.number)));
+            return Err(violation(format!(
+                "the held replicas have ended the order {}",
+                row.number
+            )));
         }
     }
 

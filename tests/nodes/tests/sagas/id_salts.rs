@@ -91,6 +91,7 @@ fn a_saga_that_begins_again_after_a_restore_has_its_former_id() {
         let before = app.answer().await;
         assert_ne!(before, ok(UNSALTED));
         app.restore().await;
+        app.node().resume_restored().await.expect("resumed");
         assert_eq!(app.answer().await, before);
     });
 }

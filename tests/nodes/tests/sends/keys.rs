@@ -74,6 +74,7 @@ fn a_sent_saga_has_the_ids_of_a_called_one() {
         app.node().backup("/backups").await.expect("a backup");
         let called = app.answer().await.expect("an id");
         app.restore().await;
+        app.node().resume_restored().await.expect("resumed");
         send(&app, 0, "ann").await;
         assert_eq!(app.partner.calls(), ["0", "0"]);
         assert_eq!(app.answer().await, Ok(called));

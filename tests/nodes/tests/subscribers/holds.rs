@@ -197,11 +197,13 @@ async fn a_stored_hold_lasts_and_its_work_keeps_its_keys() {
     Wait::secs(30).until("all work has run", || outside.0.lock().len() == 4).await;
     node.shutdown().await;
 
-    let calls: BTreeSet<_> = outside.0.lock().iter().map(|(kind, key)| format!("{kind}: {key}")).collect();
+    let calls: BTreeSet<_> =
+        outside.0.lock().iter().map(|(kind, key)| format!("{kind}: {key}")).collect();
     let keys = golden.join("keys.json");
     if std::env::var_os("GOLDEN_HELD").is_some() {
         fs::write(&keys, serde_json::to_vec_pretty(&calls).expect("JSON")).expect("written");
     }
-    let stored: BTreeSet<String> = serde_json::from_slice(&fs::read(keys).expect("read")).expect("JSON");
+    let stored: BTreeSet<String> =
+        serde_json::from_slice(&fs::read(keys).expect("read")).expect("JSON");
     assert_eq!(calls, stored);
 }

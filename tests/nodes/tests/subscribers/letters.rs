@@ -210,6 +210,7 @@ fn an_id_from_before_a_restore_names_its_own_event_or_none() {
             .await
             .expect("restored");
         let node = start("/restored").await;
+        node.resume_restored().await.expect("resumed");
         node.send(book("bo", 2)).await.expect("booked");
         let all = wait_for_letters(&node, 2).await;
         assert_ne!(all[0].id, saved.id);

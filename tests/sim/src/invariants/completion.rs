@@ -70,7 +70,9 @@ pub(crate) fn unexplained_finding(node: &Node, excuses: Excuses) -> Option<Strin
             excuses.has_disk_refused && finding.message.ends_with("MiB of free disk space")
         }
         // Only this check knows whether the pause has an excuse. The next one finds the subscriber running.
-        "subscriber-paused" if finding.message.contains("missed events") && excuses.may_miss_events() => {
+        "subscriber-paused"
+            if finding.message.contains("missed events") && excuses.may_miss_events() =>
+        {
             node.resume_subscriber(&finding.parameters["subscriber"]);
             false
         }

@@ -188,7 +188,9 @@ fn compacted_events_pause_only_a_subscriber_that_was_left_out() {
             host.sleep(SECOND).await;
             let is_paused = || {
                 let mut findings = node.health().findings.into_iter();
-                findings.any(|it| it.code == "subscriber-paused" && it.message.contains("missed events"))
+                findings.any(|it| {
+                    it.code == "subscriber-paused" && it.message.contains("missed events")
+                })
             };
             assert_eq!(is_paused(), is_left_out);
             assert_eq!(node.resume_subscriber("display"), is_left_out);

@@ -280,6 +280,7 @@ fn a_restore_changes_no_id_and_uses_none_twice() {
             }
             broker.stop();
             let node = start(dir).await;
+            node.resume_restored().await.expect("resumed");
             node.send(book("a", 2)).await.expect("booked");
             offsets.insert(node.position().offset);
             broker.resume();

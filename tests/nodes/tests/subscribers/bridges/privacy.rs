@@ -99,6 +99,7 @@ fn restore_erases_a_discarded_message_again_and_keeps_a_retried_one() {
         node.shutdown().await;
         restore_on(&host, "/backups", Which::Number(1), "/new", "node1").await.expect("restored");
         let node = start("/new").await;
+        node.resume_restored().await.expect("resumed");
         for letter in wait_until_letters(&node, IN, 2).await {
             retry(&node, IN, &letter).await;
         }

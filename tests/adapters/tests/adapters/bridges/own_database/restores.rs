@@ -127,7 +127,8 @@ async fn a_replica_whose_directory_is_newer_than_the_restored_database_takes_no_
 
 /// Runs `pg_dump` or `pg_restore` on the database.
 async fn run_tool(db: &Database, tool: &str, arguments: &[&str]) -> bool {
-    let mut process = tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
+    let mut process =
+        tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
     process.args(["--dbname", &db.server.url()]).args(arguments);
     process.status().await.expect("it runs").success()
 }
@@ -140,7 +141,8 @@ async fn dump(db: &Database, dir: &Path) -> String {
 
 async fn load(db: &Database, file: &str) {
     // It may lose a deadlock against a poll.
-    let restore = async || run_tool(db, "pg_restore", &["--clean", "--single-transaction", file]).await;
+    let restore =
+        async || run_tool(db, "pg_restore", &["--clean", "--single-transaction", file]).await;
     WAIT.until_async("the dump is restored", restore).await;
 }
 
@@ -186,7 +188,8 @@ async fn a_dump_under_stopped_replicas_is_held_once_with_the_journal_in_it_or_on
 async fn a_database_that_lacks_a_taken_row_holds_a_journal_on_a_disk() {
     let db = Database::start().await;
     let dir = tempfile::tempdir().expect("a directory");
-    let start = async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+    let start =
+        async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
     let node = start().await;
     db.run(&transfer(1, 1)).await;
     db.wait_until_taken().await;
@@ -209,7 +212,8 @@ async fn a_database_that_lacks_a_taken_row_holds_a_journal_on_a_disk() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copied_database_is_held_without_an_inbox_and_its_original_is_not() {
     let server = catga_servers::Postgres::start(&[]).expect("a server");
-    let start = async |url: String| ledger().servers(on_servers(url)).start().await.expect("it starts");
+    let start =
+        async |url: String| ledger().servers(on_servers(url)).start().await.expect("it starts");
     let file = tempfile::NamedTempFile::new().expect("a file");
     let file = file.path().display().to_string();
     start(server.url()).await.shutdown().await;
@@ -218,10 +222,19 @@ async fn a_copied_database_is_held_without_an_inbox_and_its_original_is_not() {
     let copy = catga_servers::Postgres::start(&[]).expect("a server");
     for (tool, url, arguments) in [
         ("pg_dump", server.url(), &["--format=custom", "--file", &file][..]),
-        ("pg_restore", copy.url(), &[&*file]),
+        ("pg_restore", copy.url(), &[&*file][..]),
     ] {
-        let mut process = tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
-        assert!(process.args(["--dbname", &url]).args(arguments).status().await.expect("it runs").success());
+        let mut process =
+            tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
+        assert!(
+            process
+                .args(["--dbname", &url])
+                .args(arguments)
+                .status()
+                .await
+                .expect("it runs")
+                .success()
+        );
     }
     for (url, is_held) in [(copy.url(), true), (server.url(), false)] {
         let node = start(url).await;
@@ -276,7 +289,8 @@ async fn a_running_saga_begins_no_step_after_its_rows_are_lost() {
     WAIT.until("it is held", || is_degraded_by(&node, HELD)).await;
     warehouse.packed.set(()).expect("set once");
     let saga = node.sagas().get("order.fulfil", "order-1", None);
-    let has_planned = async || saga.status().await.is_ok_and(|status| format!("{status:?}").contains("ship"));
+    let has_planned =
+        async || saga.status().await.is_ok_and(|status| format!("{status:?}").contains("ship"));
     WAIT.until_async("the next step is planned", has_planned).await;
     node.send(book("a", 1)).await.expect("commands are served");
     assert!(!warehouse.is_shipped.load(Ordering::SeqCst));
@@ -293,20 +307,29 @@ async fn a_failover_without_loss_and_a_rollout_hold_nothing() {
     let mut servers = catga_servers::PostgresPair::start(&[]).expect("two servers");
     let url = servers.url();
     let run = async |sql: &str| {
-        let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.expect("connected");
+        let (client, connection) =
+            tokio_postgres::connect(&url, tokio_postgres::NoTls).await.expect("connected");
         tokio::spawn(connection);
         super::run(&client, sql).await
     };
     run(Postgres::COMMANDS_SQL).await;
     let start = async |name: &str| {
-        let inbox = super::Inbox::new(super::IN, Postgres::new(&url).commands()).command::<super::Transfer>();
-        ledger().name(name).take(inbox).servers(on_servers(url.clone())).start().await.expect("it starts")
+        let inbox = super::Inbox::new(super::IN, Postgres::new(&url).commands())
+            .command::<super::Transfer>();
+        ledger()
+            .name(name)
+            .take(inbox)
+            .servers(on_servers(url.clone()))
+            .start()
+            .await
+            .expect("it starts")
     };
     let first = start("a").await;
     run(&transfer(1, 1)).await;
     wait_until_counted(&first, 1).await;
 
-    tokio::task::block_in_place(|| servers.fail_over(std::time::Duration::ZERO)).expect("a failover");
+    tokio::task::block_in_place(|| servers.fail_over(std::time::Duration::ZERO))
+        .expect("a failover");
     run(&transfer(2, 2)).await;
     let second = start("b").await;
     wait_until_counted(&second, 2).await;
