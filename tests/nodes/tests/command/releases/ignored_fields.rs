@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Limits, Retry};
+use catga::resilience::Retry;
+use catga::{Builder, FaultCode, Limits};
 use catga_host::Host;
 use catga_tests::TestCluster;
 
