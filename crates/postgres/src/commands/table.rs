@@ -175,7 +175,7 @@ impl Table {
         let inbox = &self.inbox;
         let identity = write_back::identity("catga.commands");
         let note = write_back::last_note(self.journal.cast_unsigned());
-        let at = format!("timestamptz 'epoch' + interval '{receipt} microseconds'");
+        let at = format!("timestamptz 'epoch' + {receipt} * interval '1 microsecond'");
         let sql = format!(
             "select {identity}, {note}, ({at} > now() - {TAKEN_KEPT}
                  and not exists (select from catga.taken where at >= {at} and taken_by = {inbox}))::text"
