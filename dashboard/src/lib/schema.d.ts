@@ -76,33 +76,58 @@ export interface components {
             /** @description The version that the program gives its routes. */
             version: string;
         };
-        /** @description The messages, events, imports and exports of the asked node, each list by name. */
+        /** @description What the program of the asked node declares, each list by name. */
         CatgaCatalog: {
-            /** @description Those with a reader, and those that are imported or exported. */
+            aggregates: components["schemas"]["CatgaCatalogAggregate"][];
+            /** @description Those of the program, and those that only the journal has. */
             events: components["schemas"]["CatgaCatalogEvent"][];
             /** @description The applications that may call this one. */
             exports: components["schemas"]["CatgaCatalogNeighbour"][];
             /** @description The applications that this one calls, or whose events it copies. */
             imports: components["schemas"]["CatgaCatalogNeighbour"][];
+            /** @description The unique and the blind indexes that the program declares or has used. */
+            indexes: components["schemas"]["CatgaCatalogIndex"][];
             messages: components["schemas"]["CatgaCatalogMessage"][];
+            schedules: components["schemas"]["CatgaCatalogSchedule"][];
             /** @description The application of this node, if it is a shard. */
             shard?: string | null;
             /** @description The applications of each set of shards, by the name of the set. */
             shards?: {
                 [key: string]: string[];
             };
+            singletons: string[];
+        };
+        CatgaCatalogAggregate: {
+            /** @description The events that it folds. */
+            events: string[];
+            /** @description Its methods with `#[index]`. */
+            indexes: string[];
+            name: string;
         };
         CatgaCatalogEvent: {
             /** @description The category of its stream. */
             category?: string | null;
+            fields: components["schemas"]["CatgaCatalogField"][];
             isEphemeral: boolean;
             name: string;
             readers: components["schemas"]["CatgaCatalogReader"][];
+            /** @description The versions that the catalog in the journal has. */
+            storedVersions: number[];
             /**
              * Format: int64
-             * @description Null if only outboxes read it.
+             * @description Null if the program has no type for it.
              */
             version?: number | null;
+        };
+        CatgaCatalogField: {
+            name: string;
+            /** @description What it holds, for people. */
+            shape: string;
+        };
+        CatgaCatalogIndex: {
+            /** @description `unique` or `blind`. */
+            kind: string;
+            name: string;
         };
         CatgaCatalogMessage: {
             /** @description `transaction`, `plain`, `saga`, `remote` or `import`. */
@@ -130,6 +155,13 @@ export interface components {
             method: string;
             path: string;
             summary?: string | null;
+        };
+        CatgaCatalogSchedule: {
+            /** @description The command that it sends. */
+            command: string;
+            /** @description Its cron expression and time zone. */
+            cron: string;
+            name: string;
         };
         /** @description A node of the tree. */
         CatgaCause: {
