@@ -65,8 +65,6 @@ findings! {
         /// [Scheduled backups](backup.md#when-backups-fail) fail or hang, or their directory has only backups of
         /// other journals.
         BackupsFailing = "backups-failing" (), Cause, "Scheduled backups fail on {node}";
-        /// Another journal has made a backup in the directory of the [schedule](backup.md#when-backups-fail).
-        BackupsShared = "backups-shared" (), Day, "Another journal makes backups beside those of {node}";
         /// The [backup directory](backup.md) could not be used at the start, or was missing at a backup. It lasts until
         /// an operator makes a backup.
         BackupsUnusable = "backups-unusable" (), Cause, "No backups can be made on {node}";
@@ -93,19 +91,10 @@ findings! {
         DeliveryFailing = "delivery-failing" (pub subscriber), Cause, "Deliveries to {subscriber} keep failing";
         /// Timers fire late, since no leader has recorded a [downtime](../reference/schedule-rules.md#downtimes).
         DowntimeNotCounted = "downtime-not-counted" (), Day, "Timers fire late after a downtime";
-        /// The backups [list a person as erased](../reference/personal-data-rules.md#erasures-and-backups) whose data
-        /// this journal has, after a restore or on an older copy of its data. Erase the person again, and restart
-        /// the node. Each start checks the list.
-        ErasureMissed = "erasure-missed" (), Day, "A restore has undone an erasure";
         /// A changed event waits for the end of an [upgrade](upgrade.md#events-that-change).
         EventSchemaHeld = "event-schema-held" (), Cause, "A changed event waits for the upgrade";
-        /// Its owner had a [release without that event](../reference/subscriber-rules.md#another-type-of-event).
-        EventsPassedOver = "events-passed-over" (subscriber, event), Day, "A subscriber has passed over events";
         /// See [what delays forgetting](../reference/retention-rules.md#what-delays-forgetting).
         ForgettingOverdue = "forgetting-overdue" (), Cause, "Forgetting is overdue";
-        /// The node was started with [`BACKUP_FOUND_ANYWAY`](backup.md#nodes-without-data). Remove it once the journal
-        /// exists.
-        FoundsAnyway = "founds-anyway" (), Process, "{node} would begin empty beside its backups";
         /// No running node has this [handler](backends.md#balanced-execution).
         HandlerMissing = "handler-missing" (pub command), Cause, "No node has a handler for {command}";
         /// The server has refused new files for HTTPS, and uses its former certificate.
@@ -131,8 +120,8 @@ findings! {
         NearlyFull = "nearly-full" (pub what), Cause, "The limit of {what} is nearly reached on {node}";
         /// This build [cannot run](operating-sagas.md#health) some open sagas or jobs.
         RehearsalFailed = "rehearsal-failed" (), Cause, "The build of {node} cannot run some open sagas or jobs";
-        /// The background work of a restored backup is [held](operating-sagas.md#health).
-        RestoredJobsHeld = "restored-jobs-held" (), Cause, "The background work of a restored backup is held";
+        /// The journal or its database has gone back, and its background work is [held](operating-sagas.md#health).
+        RestoredJobsHeld = "restored-jobs-held" (), Cause, "Background work is held until an operator resumes it";
         /// No running node has this [saga](backends.md#balanced-execution).
         SagaMissing = "saga-missing" (), Cause, "No node has the code of a saga";
         /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
@@ -149,13 +138,8 @@ findings! {
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
         /// [Steps of sagas](operating-sagas.md#health) keep failing.
         StepsFailing = "steps-failing" (), Cause, "Steps of sagas keep failing";
-        /// Its events were [forgotten](../reference/retention-rules.md#readers-that-hold-nothing-up) before it read
-        /// them.
-        SubscriberMissedEvents = "subscriber-missed-events" (subscriber), Day, "A subscriber has missed events";
         /// [Hand it over or remove it](../guide/projections-and-subscribers.md#renaming-or-removing-a-subscriber).
         SubscriberWithoutOwner = "subscriber-without-owner" (subscriber, each), Cause, "A subscriber has no owner";
-        /// See [renaming a subscriber](../reference/subscriber-rules.md#renaming).
-        SubscribersOverlap = "subscribers-overlap" (subscriber, other), Cause, "Two subscribers overlap";
         /// The table has [dead letters](../reference/view-rules.md#dead-letters-of-a-table).
         TableDeadLetters = "table-dead-letters" (pub table), Cause, "The table {table} has dead letters";
         /// The table [cannot keep up](../reference/limits.md#tables-that-cannot-keep-up), and has slowed commands for
@@ -193,52 +177,12 @@ findings! {
     }
 
     NeedsProgrammer, "warning" {
-        /// Two aggregates [share a name](../reference/event-versions.md#names-that-are-shared).
-        AggregateNameShared = "aggregate-name-shared" (category), Cause, "Two aggregates share a name";
         /// A check of `node.register_check` has a bug.
         CheckPanicked = "check-panicked" (), Cause, "A health check has panicked on {node}";
-        /// A command was sent with the [name of another type](../reference/event-versions.md#names-that-are-shared),
-        /// whose handler runs it.
-        CommandNameShared = "command-name-shared" (command), Day, "Two commands share a name";
         /// A layer has rotated a cookie at the [recheck of a stream](../reference/http.md#streams-behind-layers).
         CookieLost = "cookie-lost" (), Day, "A rotated cookie was lost";
-        /// A release imports a further type of events, whose earlier ones [are not
-        /// copied](../reference/calls.md#copies).
-        CopyIncomplete = "copy-incomplete" (application), Day, "The copy of imported events is incomplete";
-        /// A recorded event [may be another one](../reference/event-versions.md#names-that-are-shared) of that name.
-        EventInDoubt = "event-in-doubt" (event, version, category), Process, "A recorded event is in doubt";
-        /// Two events [share a name](../reference/event-versions.md#names-that-are-shared).
-        EventNameShared = "event-name-shared" (event, version, category), Process, "Two events share a name";
-        /// After [a move](../reference/calls.md#checks), one side reads an event that only the other records. The
-        /// former monolith reports it for both.
-        EventNotImported = "event-not-imported" (application, event), Cause, "An event is read but not imported";
-        /// The history has an event [that its aggregate does not
-        /// fold](../reference/event-versions.md#events-that-are-renamed).
-        EventUnknown = "event-unknown" (event, category), Process, "The history has an unknown event";
-        /// A reader misses [events that have moved](../reference/event-versions.md#events-that-move). For a load, it
-        /// lasts until a restart.
-        EventsMoved = "events-moved" (event, category), Day, "A reader misses events that have moved";
-        /// A reader or an append condition misses [events that lack a
-        /// tag](../reference/event-versions.md#events-that-move).
-        EventsUntagged = "events-untagged" (event, tag), Day, "Recorded events lack a tag";
-        /// A command from another release has run [without the value of a
-        /// field](../reference/command-versions.md#fields-that-a-node-lacks).
-        FieldIgnored = "field-ignored" (command), Day, "A command has run without one of its fields";
-        /// A `Personal`, or a command or an answer that is stored or comes from a peer, has a [field that may be
-        /// renamed](../reference/event-versions.md#fields-that-may-be-renamed).
-        FieldInDoubt = "field-in-doubt" (command, part, type), Day, "A field may be renamed";
-        /// A `Unique` or a `BlindIndex` was used for a value with [another number of
-        /// parts](../reference/service-rules.md#names-of-indexes).
-        IndexMixed = "index-mixed" (index), Day, "An index has values of different forms";
-        /// The journal has, or a handler uses, a `Unique` or a `BlindIndex` that the node [does not
-        /// declare](../reference/service-rules.md#names-of-indexes). `kind` is `unique`, or the digits of a blind
-        /// index.
-        IndexUndeclared = "index-undeclared" (index, kind), Cause, "An index is not declared";
         /// Its checkpoint has [32 MiB or more](../reference/view-rules.md#large-states). Keep what grows in a table.
         ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
-        /// A request has run as [two commands of one
-        /// route](../reference/command-versions.md#routes-and-handlers-that-change), or with both a `Tx` and a `Saga`.
-        RetryRanTwice = "retry-ran-twice" (command, other), Day, "A request has run twice";
         /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
         /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
