@@ -18,8 +18,8 @@ pub(super) struct PrivateCopy {
 }
 
 impl PrivateCopy {
-    /// Copies `dir` into the new directory `into`. `dir` is a directory of backups, of which `which` chooses one, or the
-    /// data directory of a stopped node.
+    /// Copies `dir` into the new directory `into`. `dir` is a directory of backups, of which `which` chooses one, or
+    /// the data directory of a stopped node.
     pub(super) async fn make(dir: &Path, which: Option<Which>, into: &Path) -> Result<Self, Fault> {
         let host: Arc<dyn Host> = Arc::new(TokioHost::current());
         std::fs::create_dir(into).map_err(|error| {

@@ -1,4 +1,4 @@
-//! Streams a backup to the command `check --url`. It has all data and the secrets of the journal, so no pass is admitted.
+//! Streams a backup to the command `check --url`. It has the secrets of the journal, so no pass is admitted.
 
 use std::convert::Infallible;
 

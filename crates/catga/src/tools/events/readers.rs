@@ -211,8 +211,8 @@ impl EventReaders {
         ))
     }
 
-    /// Fails if a named type fails in `attempt`, or if there is none and all linked types fail. Returns false if no type
-    /// has taken part.
+    /// Fails if a named type fails in `attempt`, or if there is none and all linked types fail. Returns false if no
+    /// type has taken part.
     fn verdict(
         &self,
         attempt: impl Fn(&EventTypes) -> Vec<Result<(), String>>,

@@ -17,7 +17,7 @@ use crate::{Backend, Memory, StartError, StartFault, Trial};
 /// The variable that names the directory in which `check` has put its request.
 pub const CHECK_VARIABLE: &str = "CATGA_CHECK";
 
-/// Answers the request in a directory, and ends the process. The runtime cannot do so, since it opens no data directory.
+/// Answers the request in a directory, and ends the process. The runtime itself opens no data directory.
 pub type Checker = fn(Builder, PathBuf) -> BoxFuture<'static, ()>;
 
 impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
@@ -37,8 +37,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 }
 
 impl Builder {
-    /// Tries the start of the node `name` on `copy`, which it changes. Of the configuration it takes only the limits and
-    /// the like: the other settings name the real journal and the real backups.
+    /// Tries the start of the node `name` on `copy`, which it changes. Of the configuration it takes only the limits
+    /// and the like: the other settings name the real journal and the real backups.
     ///
     /// # Errors
     /// When the builder is invalid, or `copy` cannot be opened.

@@ -106,8 +106,8 @@ impl Copier {
         let record = ImportRecord::read(journal, application).await?;
         let Some(added) = self.added_types(journal, &record).await? else { return Ok(None) };
         Ok(Some(format!(
-            "this release adds the events `{}` to the import of `{application}`, which was not asked. If it has earlier \
-             ones, the start is refused, unless the import has their types in `.events_from_now::<(…,)>()`",
+            "this release adds the events `{}` to the import of `{application}`, which was not asked. If it has \
+             earlier ones, the start is refused, unless their types are in `.events_from_now::<(…,)>()`",
             added.events.join("`, `")
         )))
     }
