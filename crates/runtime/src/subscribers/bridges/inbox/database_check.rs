@@ -1,7 +1,7 @@
 //! [Holds](crate::command::hold) the journal if the database of an inbox has gone back, or is another one.
 //!
 //! The program's tables then lack rows whose sagas are in the journal, and their sequences repeat numbers. A new row
-//! could get the key `order-11` of a lost row, be taken for a retry of that row's ended saga, and begin none of its own.
+//! could get the key `order-11` of a lost row, be taken for a retry of that row's ended saga, and begin no saga.
 //!
 //! The journal records what the inbox has seen of its database. A node compares that at its start, and the inbox each
 //! time that it has connected:
