@@ -126,6 +126,10 @@ fn as_text(check: &ReleaseCheck, of_shards: &[String]) -> String {
             text += &format!("{label:<10}  {}\n", printable(line));
         }
     }
+    if check.stuck > 0 {
+        text += "Keep the handlers, steps and past schemas of stuck work until it has ended. Or end it with the \
+                 running release, by `sagas cancel` or `sends discard`.\n";
+    }
     text += &check.tenants.as_ref().map(events::tenants::as_text).unwrap_or_default();
 
     let ReleaseCheck { events, sagas, jobs, stuck, .. } = check;

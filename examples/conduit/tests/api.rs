@@ -233,7 +233,7 @@ fn the_catalog_has_all_that_the_source_declares() {
     let fields = begun["fields"].as_array().unwrap().iter().map(|field| text(&field["name"]));
     let mut fields: Vec<_> = fields.collect();
     fields.sort();
-    assert_eq!(fields, ["digest", "hash", "user"]);
+    assert_eq!(fields, ["digest", "hash", "until", "user"]);
 
     let stored = items("events").filter(|event| event["storedVersions"] == json!([1]));
     let stored: Vec<_> = stored.map(|event| text(&event["name"])).collect();

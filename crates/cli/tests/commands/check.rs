@@ -65,7 +65,7 @@ async fn a_plain_program_is_checked_on_a_backup_and_on_a_running_node() -> Resul
         assert_eq!(failed.status.code(), Some(1), "{failed:?}");
         let text = String::from_utf8(failed.stdout)?;
         for (label, advice) in
-            [("REFUSED", "alias"), ("UNREADABLE", "alias = \"bonus\""), ("STUCK", "wallet.remind")]
+            [("REFUSED", "rename = \"bonus\""), ("UNREADABLE", "rename = \"bonus\""), ("STUCK", "wallet.remind")]
         {
             let is_told = text.lines().any(|line| line.starts_with(label) && line.contains(advice));
             assert!(is_told, "{label}: {text}");

@@ -87,8 +87,8 @@ fn check_whole(shape: &EventShape, event: &RecordedEvent) -> Result<(), String> 
     let Some(path) = schema.and_then(|schema| schema.unread(&event.payload)) else { return Ok(()) };
     let stored_name = path.rsplit('.').next().unwrap_or(&path);
     Err(format!(
-        "its type would drop the value of `{path}`; if that was renamed, write `#[serde(alias = \"{stored_name}\")]` \
-         at its new name, and otherwise add `retired = [\"{path}\"]` to the attribute of the type"
+        "its type would drop the value of `{path}`; if it is renamed, keep its stored name with \
+         `#[serde(rename = \"{stored_name}\")]`. If it is removed, add `retired = [\"{path}\"]` to its event"
     ))
 }
 
