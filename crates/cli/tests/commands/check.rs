@@ -64,9 +64,11 @@ async fn a_plain_program_is_checked_on_a_backup_and_on_a_running_node() -> Resul
         let failed = check_program("renamed", source, dir.path());
         assert_eq!(failed.status.code(), Some(1), "{failed:?}");
         let text = String::from_utf8(failed.stdout)?;
-        for (label, advice) in
-            [("REFUSED", "rename = \"bonus\""), ("UNREADABLE", "rename = \"bonus\""), ("STUCK", "wallet.remind")]
-        {
+        for (label, advice) in [
+            ("REFUSED", "rename = \"bonus\""),
+            ("UNREADABLE", "rename = \"bonus\""),
+            ("STUCK", "wallet.remind"),
+        ] {
             let is_told = text.lines().any(|line| line.starts_with(label) && line.contains(advice));
             assert!(is_told, "{label}: {text}");
         }
