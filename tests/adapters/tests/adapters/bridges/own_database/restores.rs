@@ -305,7 +305,7 @@ async fn a_running_saga_begins_no_step_after_its_rows_are_lost() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failover_without_loss_and_a_rollout_hold_nothing() {
     let mut servers = catga_servers::PostgresPair::start(&[]).expect("two servers");
-    let url = servers.url();
+    let url = format!("{}?target_session_attrs=read-write", servers.url());
     let run = async |sql: &str| {
         let (client, connection) =
             tokio_postgres::connect(&url, tokio_postgres::NoTls).await.expect("connected");
