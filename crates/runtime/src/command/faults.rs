@@ -66,7 +66,7 @@ pub(crate) fn ambiguous_payload(id: MessageId, key: Option<&IdempotencyKey>) -> 
 pub(crate) fn ran_as_other_command() -> Fault {
     let message = "a request with this key has already run as another command, in another release, and its \
                    answer is not available here; check the state before you use a new key";
-    Fault::new(FaultCode::WrongState, message).with_outcome(Outcome::Unknown)
+    Fault::new(FaultCode::WrongState, message)
 }
 
 /// Names a command in a message: by its idempotency key if it has one, and otherwise by its id.

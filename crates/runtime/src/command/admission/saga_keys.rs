@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_core::saga::CATEGORY;
-use catga_core::{Condition, Fault, FaultCode, MessageId, Outcome, StreamName};
+use catga_core::{Condition, Fault, FaultCode, MessageId, StreamName};
 use catga_engine::{Effect, IdempotencyKey};
 use catga_journal::{Journal, RecordWatch};
 use parking_lot::Mutex;
@@ -131,5 +131,5 @@ pub(crate) fn used_before(key: &IdempotencyKey, scope: &str) -> Fault {
         "`{command}` has already run with this key, in a release whose handler takes a `{scope}`, and its answer is \
          not available here; check the state before you use a new key"
     );
-    Fault::new(FaultCode::WrongState, message).with_outcome(Outcome::Unknown)
+    Fault::new(FaultCode::WrongState, message)
 }

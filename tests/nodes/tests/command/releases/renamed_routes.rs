@@ -129,11 +129,12 @@ fn two_releases_that_get_one_request_at_one_moment_run_it_once() {
     for (seed, is_saga) in [(1, false), (2, true), (3, false), (4, true)] {
         catga_testkit::run(seed, async move |host| {
             let cluster = TestCluster::on_server(&host, seed, 3);
-            let older = cluster.start(0, Catga::builder().service(|_| Older)).await;
             let builder = Catga::builder();
             let builder =
                 if is_saga { builder.service(|_| Newer) } else { builder.service(|_| Newest) };
-            let newer = cluster.start(1, builder).await;
+            // The first node leads, and only the leader runs sagas.
+            let newer = cluster.start(0, builder).await;
+            let older = cluster.start(1, Catga::builder().service(|_| Older)).await;
             // The first two requests also race to record the route.
             for key in ["a", "b", "c"] {
                 let (paid, settled) = tokio::join!(

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use catga_core::saga::StepResult;
 use catga_core::{EventShape, Fault, RecordedEvent, StreamName, payload_hash};
 use catga_engine::{Effect, RecordWrite};
+use catga_journal::AnswerVersion;
 use futures_util::FutureExt;
 
 use super::seen::{hash_of_static, hash_of_type};
@@ -150,6 +151,8 @@ impl JournalCatalog {
     #[cold]
     fn add_pending_to(&self, effect: &mut Effect) {
         let state = &mut *self.state.lock();
+        // The versions of an answer are found only in the last write of its effect.
+        let answer_version = AnswerVersion::of(&effect.records).and_then(|_| effect.records.pop());
         let mut has_entry = false;
         state.pending.retain(|pending| {
             if !pending.goes_with(effect) {
@@ -171,6 +174,7 @@ impl JournalCatalog {
             effect.records.extend_from_slice(&state.release_records);
             effect.records.push(head_write());
         }
+        effect.records.extend(answer_version);
     }
 
     /// False also if the journal cannot say that at once, since writing the record again does no harm.
