@@ -28,7 +28,7 @@ pub(crate) struct NodeProcess {
 impl NodeProcess {
     /// Starts a node without peers, with its data and its backups in `dir`.
     pub(crate) async fn single(program: &Path, dir: &Path) -> Result<Self> {
-        std::fs::create_dir_all(dir.join("backups"))?;
+        fs::create_dir_all(dir.join("backups"))?;
         let mut command = Command::new(program);
         command.args(["--nodes", "1"]).env("BACKUP_DIR", dir.join("backups"));
         let [address] = free_addresses()?;

@@ -229,38 +229,6 @@ impl Backups {
         Self { holds_jobs: true, ..self }
     }
 
-    /// Sets whether an operator lets the node serve on a journal that does not continue these backups.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn insisting(self, insists: bool) -> Self {
-        Self { insists, ..self }
-    }
-
-    /// See [`insisting`](Self::insisting).
-    #[doc(hidden)]
-    pub fn insists(&self) -> bool {
-        self.insists
-    }
-
-    /// Sets [`Backup::family`] of the next backup.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of_family(self, family: Option<u64>) -> Self {
-        Self { family, ..self }
-    }
-
-    /// Lets the next backup fail as [in use](BackupError::InUse) if the newest one of its journal has later effects.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn only_advancing(self) -> Self {
-        Self { only_advances: true, ..self }
-    }
-
-    /// Keeps all older backups, unless a limit is set.
-    pub(crate) fn keeping_all_by_default(self) -> Self {
-        Self { keep: self.keep.or(Some(Keep::ALL)), ..self }
-    }
-
     /// Uses another directory with the same options.
     #[doc(hidden)]
     #[must_use]

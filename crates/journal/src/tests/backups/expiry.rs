@@ -50,7 +50,7 @@ fn without_a_limit_backups_expire_only_a_month_after_an_erasure() {
         let (fixture, _) = start().await;
         let (_, backups) = Bucket::with_backups();
         fixture.back_up_daily(&fixture.replica, &backups, 35).await;
-        let erasing = backups.clone().with_erased(super::erasures::list_of(&["ann"]));
+        let erasing = backups.clone().with_erased(erasures::list_of(&["ann"]));
         fixture.back_up_daily(&fixture.replica, &erasing, 30).await;
         assert_eq!(fixture.numbers(&backups), Vec::from_iter(1..=65));
         fixture.back_up_daily(&fixture.replica, &erasing, 2).await;

@@ -28,6 +28,11 @@ pub(super) struct Restored {
 impl Starting {
     /// Fails if the journal does not continue its backups. This precedes all writes, also those to the tables.
     pub(super) async fn compare_with_backups(&mut self) -> Result<Option<Comparison>, StartError> {
+        // A trial, or a test in memory, has nothing to do with the BACKUP_DIR of its shell.
+        let is_in_memory = self.parts.journal.guarantees().log == "memory";
+        if self.is_trial || (is_in_memory && !self.is_service && self.backups.is_none()) {
+            self.backup_gate = None;
+        }
         let Some(gate) = &self.backup_gate else { return Ok(None) };
         gate.admit(self.parts.data_dir.as_deref(), self.limits.start_wait)
             .await
