@@ -253,6 +253,7 @@ fn restore_keeps_cursors_and_dead_letters() {
         let restored = restore_on(&host, BACKUPS, Which::Number(1), RESTORED, "node1").await;
         restored.expect("restored");
         let node = start(RESTORED).await;
+        node.resume_restored().await.expect("resumed");
         let letters = node.dead_letters("ship").await.expect("told");
         assert_eq!(letters.len(), 1);
         tokio::time::sleep(ms(5000)).await;

@@ -29,6 +29,7 @@ fn forgetting_does_not_wait_for_the_nodes_of_the_backup() {
         let builder = cluster.assign(0, with_ledger(Catga::builder()));
         let builder = builder.servers(cluster.connect(0, "node1")).data_dir("/restored");
         let node = builder.start().await.expect("it starts");
+        node.resume_restored().await.expect("resumed");
         host.advance(3 * MINUTE).await;
         assert_eq!(versions(&node, 1).await, [3]);
         assert_eq!(node.cluster().status().members.len(), 1);

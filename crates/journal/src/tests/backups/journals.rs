@@ -39,8 +39,8 @@ fn backup_with_held_jobs_is_not_taken_for_that_of_a_successor() {
         copy.backup(backups.clone().holding_jobs(), Offset::ZERO).await.expect("a backup");
         let refusal = backups.whole(&production.files(), Which::Latest).expect_err("a rehearsal");
         let lines: Vec<_> = refusal.to_string().lines().map(str::to_owned).collect();
-        assert!(lines[1].contains("--which 1") && !lines[1].contains("HOLD"), "{refusal}");
-        assert!(lines[2].contains("--which 2") && lines[2].contains("HOLD"), "{refusal}");
+        assert!(lines[1].contains("--which 1") && !lines[1].contains("held jobs"), "{refusal}");
+        assert!(lines[2].contains("--which 2") && lines[2].contains("held jobs"), "{refusal}");
 
         copy.backup(backups.clone(), Offset::ZERO).await.expect("a backup");
         backups.whole(&production.files(), Which::Latest).expect("it has replaced production");

@@ -11,7 +11,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_core::{Fault, Offset, Timestamp};
@@ -25,7 +25,7 @@ use crate::command::forward::catch_up;
 use crate::command::hold;
 use crate::command::lineage::{RESUMED, is_resumed};
 use crate::maintenance::people::{read_listed, repeat_listed};
-use crate::{BackupError, Backups, Parts};
+use crate::{Backup, BackupError, Backups, Parts};
 
 /// How long a starting node waits for the store.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
@@ -40,7 +40,8 @@ pub(crate) struct BackupGate {
     pub(super) backups: Backups,
     host: Arc<dyn Host>,
     journal: Arc<dyn Journal>,
-    started: Timestamp,
+    /// The time of the last backup that this process has found its journal to continue; 0 for none.
+    continued_at_ms: AtomicU64,
     /// True once the store has answered. An operator's option to insist counts only until then.
     is_decided: AtomicBool,
     resumes: Arc<RecordWatch>,
@@ -58,7 +59,7 @@ impl BackupGate {
         Arc::new(Self {
             backups: (parts.locate)(backups),
             journal: parts.journal.clone(),
-            started: Timestamp::from_millis(host.wall_ms()),
+            continued_at_ms: AtomicU64::new(0),
             is_decided: AtomicBool::new(false),
             resumes: parts.journal.watch_records(RESUMED),
             host,
@@ -139,7 +140,7 @@ impl BackupGate {
         match &comparison.refusal {
             None => {}
             // A copy must not stop its original.
-            Some(Refusal::Behind(backup)) if backup.at > self.started => {
+            Some(Refusal::Behind(backup)) if self.is_of_running_copy(backup) => {
                 return Err(format!(
                     "its newest backup, {} of {}, has commands that this journal lacks, so another copy of its data is \
                      running. Stop the copy, and run `backup` once on the original. Until then, this node would not \
@@ -204,12 +205,20 @@ impl BackupGate {
             let ancestry = ancestry.with_pending(pending);
             let refusal = Refusal::find(journal, &ancestry, &survey).await;
             let refusal = refusal.map_err(Undecided::Unreadable)?;
-            if is_current || matches!(refusal, None | Some(Refusal::Replaced(_))) {
+            if let (None, Some(own)) = (&refusal, &survey.own) {
+                self.continued_at_ms.store(own.at.as_millis(), Ordering::Relaxed);
+            }
+            if is_current || refusal.as_ref().is_none_or(|it| it.is_final(journal, &survey)) {
                 return Ok(Comparison { survey, ancestry, refusal });
             }
             catch_up(&*self.host, journal, wait).await.map_err(Undecided::Lagging)?;
             is_current = true;
         }
+    }
+
+    /// True if `backup`, which the journal lacks, has followed one that it has. The node was not behind at its start.
+    fn is_of_running_copy(&self, backup: &Backup) -> bool {
+        (1..=backup.at.as_millis()).contains(&self.continued_at_ms.load(Ordering::Relaxed))
     }
 
     fn may_insist(&self, survey: &Survey) -> bool {

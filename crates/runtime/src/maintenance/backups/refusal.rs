@@ -49,6 +49,19 @@ impl Refusal {
         Ok(None)
     }
 
+    /// True if no effect that this node has yet to apply can lift the refusal. The node then needs no quorum, which it
+    /// may not get, since its peers stop for the same reason.
+    pub(super) fn is_final(&self, journal: &dyn Journal, survey: &Survey) -> bool {
+        match self {
+            Self::Replaced(_) => true,
+            Self::Behind(backup) => {
+                journal.applied().get() >= backup.position.offset
+                    && survey.waiver(backup, journal.incarnation()).is_none()
+            }
+            Self::Unrelated(_) | Self::Overtaken(_) => false,
+        }
+    }
+
     /// What is wrong, in a clause.
     pub(super) fn cause(&self, backups: &Backups) -> String {
         let dir = backups.dir().display();

@@ -68,9 +68,10 @@ fn a_new_leader_keeps_the_rhythm_and_an_idle_one_makes_no_backups() {
     run(1, async |test| {
         let (cluster, bucket) = (TestCluster::on_raft(&test, 1, 3), Bucket::new(&test));
         let nodes = cluster.start_all(|_| bucket.shop()).await;
-        bucket.pass(0).await;
+        // The second backup has the starts of all nodes, so the shutdown needs no last one.
+        bucket.pass(1).await;
         let (first, former) = (bucket.newest(), leader(&nodes));
-        assert_eq!((first.number, first.node.as_str()), (1, &*name(former)));
+        assert_eq!((first.number, first.node.as_str()), (2, &*name(former)));
         nodes[former].shutdown().await;
         let others = [1, 2].map(|it| nodes[(former + it) % 3].clone());
         order(&others[0], "alice").await;
@@ -79,7 +80,7 @@ fn a_new_leader_keeps_the_rhythm_and_an_idle_one_makes_no_backups() {
 
         bucket.pass(1).await;
         let (second, node) = (bucket.newest(), &others[leader(&others)]);
-        assert_eq!((second.number, second.position), (2, node.position()));
+        assert_eq!((second.number, second.position), (3, node.position()));
         assert_eq!((second.at.as_millis() - first.at.as_millis() + 500) / 1000, EVERY.as_secs());
         bucket.pass(6).await;
         assert_eq!(bucket.newest(), second);
