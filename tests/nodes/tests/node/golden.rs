@@ -83,6 +83,7 @@ fn golden() -> Vec<PathBuf> {
         "call-batches",
         "decisions",
         "calls",
+        "catalog",
         "chains",
         "charts",
         "copy-start",

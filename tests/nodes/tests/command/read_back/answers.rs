@@ -107,6 +107,12 @@ async fn answer_that_cannot_be_read_back_is_rejected() {
 #[tokio::test]
 async fn undecodable_answer_is_never_reported_as_not_executed() {
     let dir = tempfile::tempdir().expect("a directory");
+    // The other release runs first, since only a rollback starts on answers that it cannot read.
+    let node = Catga::builder().service(|_| OtherTill).data_dir(dir.path()).start().await;
+    let node = node.expect("it starts");
+    node.publish(catga_tests::office::noted("a", "one")).await.expect("recorded");
+    node.shutdown().await;
+
     let node = Catga::builder().service(|_| Till).data_dir(dir.path()).start().await;
     let node = node.expect("it starts");
     let mut reports = Vec::new();

@@ -1,8 +1,5 @@
-//! A variant that is read as another one is refused, or reported if it is already stored.
+//! A variant that is read as another one is refused.
 
-use std::time::Duration;
-
-use catga::bridges::{MemoryBroker, Outbox};
 use catga::prelude::*;
 use catga_testkit::run;
 
@@ -91,72 +88,4 @@ fn an_event_with_alike_variants_that_the_builder_does_not_know_is_not_recorded()
         node.publish(paid).await.expect_err("it is refused too");
         assert!(node.events().of::<Paid>().page(1).await.expect("read").events.is_empty());
     });
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "till.rated", stream = Ratings, key = till)]
-struct FormerRated {
-    till: u32,
-    tiers: serde_json::Value,
-    note: String,
-}
-
-#[derive(Clone, Default)]
-struct Ratings;
-
-#[aggregate(name = "ratings")]
-impl Ratings {
-    fn rated(&mut self, _event: &FormerRated) {}
-}
-
-#[derive(Event, Serialize, Deserialize)]
-#[event(name = "till.rated", version = 2, stream = Ratings, key = till)]
-struct Rated {
-    till: u32,
-    tiers: Vec<(Tier, Plan)>,
-    #[serde(skip_deserializing)]
-    note: String,
-}
-
-#[derive(Serialize, Deserialize)]
-enum Tier {
-    #[serde(alias = "Silver")]
-    Plus,
-    #[serde(other)]
-    Unknown,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(tag = "kind")]
-enum Plan {
-    Free,
-    #[serde(other)]
-    Unknown,
-}
-
-#[test]
-fn a_stored_variant_that_is_read_as_the_catch_all_is_reported() {
-    for (tier, plan, is_reported) in [
-        ("Plus", "Free", false),
-        ("Silver", "Free", false),
-        ("Unknown", "Unknown", false),
-        ("Gold", "Free", true),
-        ("Plus", "Gold", true),
-    ] {
-        run(1, async |host| {
-            let outbox = Outbox::new("out", MemoryBroker::new().topic("out")).from_start();
-            let builder = Catga::builder().host(host).publish(outbox.event::<Rated>());
-            let node = builder.start().await.expect("it starts");
-            let rows = [("Plus", "Free"), ("Unknown", "Unknown"), (tier, plan)];
-            let tiers = rows.map(|(tier, kind)| serde_json::json!([tier, { "kind": kind }]));
-            let rated = FormerRated { till: 1, tiers: tiers.to_vec().into(), note: "a".into() };
-            node.publish(rated).await.expect("recorded");
-            node.host().sleep(Duration::from_secs(2)).await;
-            let findings = node.health().findings;
-            assert_eq!(findings.len(), usize::from(is_reported), "{tier} {plan}: {findings:?}");
-            for finding in findings {
-                assert!(finding.message.contains("`Gold`, which this release reads like"));
-            }
-        });
-    }
 }

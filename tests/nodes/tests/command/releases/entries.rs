@@ -58,8 +58,7 @@ fn the_answers_of_a_saga_and_of_its_steps_have_entries() {
     run(1, async |host| {
         let app =
             TestApp::start(&host, function!(|saga, _, _| saga.send(tell("hello")).await)).await;
-        app.begin().await;
-        app.answer().await.expect("answered");
+        app.node().send(Flow { number: 0 }).await.expect("answered");
         assert_eq!(entries(app.node()).await, ["Reply flow", "Reply tell"]);
     });
 }

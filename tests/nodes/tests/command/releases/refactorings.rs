@@ -30,6 +30,7 @@ release!(new_version; fields { owner: u32, total: u64 };
 release!(version_alone; fields { owner: u32, total: u64 };
     event { name = "wallet.filled", version = 2, stream = Wallet, key = owner });
 release!(new_variant; via { Card, Cash, Voucher });
+release!(catch_all; via { Cash, #[serde(other)] Other });
 release!(renamed_variant; via { Credit, Cash });
 release!(kept_variant; via { #[serde(rename = "Card")] Credit, Cash });
 release!(renamed_event; event { name = "wallet.topped-up", stream = Wallet, key = owner });
@@ -115,6 +116,7 @@ cases! {
     version_alone: Refused("the stored events `wallet.filled` version 1 have the field `cents`"),
     new_variant: Runs(1100),
     renamed_variant: Refused("keep its stored name with `#[serde(rename = \"Card\")]`"),
+    catch_all: Refused("the variant `via.Card`"),
     kept_variant: Runs(1100),
     renamed_event: Refused("`#[past(name = \"wallet.filled\", version = 1)]` as a `past`"),
     past_name: RunsForward(1100),

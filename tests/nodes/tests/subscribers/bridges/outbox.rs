@@ -304,7 +304,7 @@ struct Entered {
 }
 
 #[derive(Past, Deserialize)]
-#[past(name = "ledger.booked", version = 1)]
+#[past(name = "ledger.booked", version = 1, retired = ["note"])]
 struct FormerEntry {
     account: String,
     number: u64,

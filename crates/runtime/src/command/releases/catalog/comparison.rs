@@ -121,7 +121,7 @@ impl Declarations {
 
         let has_category =
             self.events().any(|event| event.categories.first() == Some(&&**category));
-        let moved = self.events().find(|event| has_name(event, entry));
+        let moved = self.events().find(|event| has_name(event, entry) && !reads(event, entry));
         let (problem, remedy) = match (moved, has_category) {
             (Some(moved), _) => (
                 format!(

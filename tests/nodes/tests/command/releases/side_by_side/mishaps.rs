@@ -56,7 +56,7 @@ fn an_outdated_leader_runs_no_jobs() {
         let builder = |it, release| {
             with_chores(&fleet, it, release, &ticks).schedule("each-second", "* * * * * *", || Tick)
         };
-        for (release, has_ticks) in [(2, true), (1, false), (2, true)] {
+        for (release, has_ticks) in [(1, true), (2, true), (1, false), (2, true)] {
             let before = ticks.load(Ordering::Relaxed);
             let nodes = fleet.cluster.start_all(|number| builder(number, release)).await;
             assert_eq!(nodes[0].send(Pay(0)).await.is_ok(), has_ticks, "release {release}");
