@@ -161,7 +161,10 @@ impl Request {
                         // `unreadable` usually means that the command has run, and that this release cannot read its
                         // answer. A node whose log was trimmed away stops with the same code, so that is no answer.
                         let has_stopped = fault.message().contains("was cut beyond the state");
-                        let has_run = fault.code() == FaultCode::Unreadable && !has_stopped;
+                        // The release has changed the amount, so the node cannot tell that this is a retry.
+                        let may_be_retry = fault.code() == FaultCode::PayloadMismatch
+                            && fault.outcome() == catga::Outcome::Unknown;
+                        let has_run = may_be_retry || (fault.code() == FaultCode::Unreadable && !has_stopped);
                         has_run.then_some(Response::Unreadable)
                     }
                 }
