@@ -164,7 +164,8 @@ impl Request {
                         // The release has changed the amount, so the node cannot tell that this is a retry.
                         let may_be_retry = fault.code() == FaultCode::PayloadMismatch
                             && fault.outcome() == catga::Outcome::Unknown;
-                        let has_run = may_be_retry || (fault.code() == FaultCode::Unreadable && !has_stopped);
+                        let has_run =
+                            may_be_retry || (fault.code() == FaultCode::Unreadable && !has_stopped);
                         has_run.then_some(Response::Unreadable)
                     }
                 }
