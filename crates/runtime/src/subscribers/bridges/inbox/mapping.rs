@@ -278,7 +278,9 @@ fn encode<C: Command>(command: &C) -> Result<EncodedCommand, MapError> {
 
 /// Decodes the JSON body of `message`, and upcasts it if the message has a past version of the command.
 fn decode<C: Command>(inbox: &Inbox, message: &BrokerMessage) -> Result<C, MapError> {
-    let has_past = || (1..C::VERSION).any(|version| C::past_command(version).is_some());
+    // A past schema that the program decodes by hand is not listed.
+    let has_past =
+        || !C::PAST_SCHEMAS.is_empty() || next_past(1, C::VERSION, C::past_command).is_some();
     let version = inbox.version_of(message, C::NAME, C::VERSION, has_past)?;
     let checks_fields = !inbox.ignores_unknown_fields;
 
