@@ -21,7 +21,7 @@ struct Register {
 }
 
 #[derive(Past, Deserialize)]
-#[past(name = "user.register", version = 1)]
+#[past(name = "user.register", version = 1, retired = ["roles"])]
 struct FormerRegister {
     secret: Password,
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 /// Returns the numbers that `messages` book, and the errors of their dead letters.
 fn take(messages: Vec<BrokerMessage>) -> (Vec<u64>, Vec<String>) {
-    take_as(Inbox::command::<Book>, messages)
+    take_as(|inbox| inbox.command::<Book>().ignore_unknown_fields(), messages)
 }
 
 fn take_as(read: fn(Inbox) -> Inbox, messages: Vec<BrokerMessage>) -> (Vec<u64>, Vec<String>) {

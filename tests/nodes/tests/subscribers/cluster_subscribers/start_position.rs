@@ -21,8 +21,9 @@ fn start_position_survives_a_failover() {
         before.shutdown().await;
         cluster.log().elect(Some(0));
         let first = start(0, &["notify", "late"]).await;
-        // Two sessions, the engine version, an order, the record of the subscribers, and their two cursors.
-        assert_eq!(first.position().offset.0, 7, "the cursors are recorded at the start");
+        // A node counts as the owner only once the cursor is in the journal.
+        let owned = first.subscribers().iter().filter(|status| status.is_owner).count();
+        assert_eq!(owned, 2, "the cursors are recorded at the start");
         first.send(order(2)).await.expect("ordered");
         // The first owner dies before it moves a cursor.
         cluster.log().elect(None);
