@@ -102,6 +102,7 @@ fn a_backup_that_cannot_copy_a_view_names_it_and_removes_no_older_one() {
     run(1, async |host| {
         restore_three(&host).await;
         let node = start(&host, shop(), "/restored").await;
+        node.resume_restored().await.expect("resumed");
         host.disk().flip_bit("/restored/views/sales.view", 100).expect("a checkpoint");
         let whole = node.backup("/backups").await.expect("the state in memory is written again");
         pay_and_forget(&node, 3..4).await;
