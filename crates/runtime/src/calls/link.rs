@@ -3,6 +3,7 @@
 //! [`Link::call`] waits for a permit to send, repeats the request until it is answered or times out, and then works out
 //! whether a failed command may have run. [`attempts`] has the retry loop, and [`pace`] decides when each attempt
 //! begins. [`first_copy`] has the checks that are needed before the callee's events are first copied into this journal.
+//! [`builtin_queries`] sends the queries of Catga itself.
 //!
 //! | state | becomes | when |
 //! |---|---|---|
@@ -16,6 +17,7 @@
 //! A *direct* call is no job: it is a command or a query whose answer the calling code awaits.
 
 mod attempts;
+mod builtin_queries;
 mod first_copy;
 mod pace;
 
@@ -26,14 +28,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallTransport, header};
 use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
-use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use self::attempts::Attempts;
 use super::answer::{CallAnswer, Said};
-use super::description::{self, Description};
+use super::description;
 use super::hedging::Hedging;
 use super::permits::{CallKind, OPEN_MAX, Permits};
 use super::seen_position::SeenPosition;
@@ -218,59 +219,6 @@ impl Link {
             within.min(PATIENCE)
         } else {
             within
-        }
-    }
-
-    /// Asks what the callee exports.
-    pub(crate) fn describe<'a>(
-        &'a self,
-        calls: &'a Calls,
-    ) -> BoxFuture<'a, Result<Description, Fault>> {
-        Box::pin(async move {
-            let request = request::new(description::NAME, 1, Bytes::new(), &NO_CONTEXT);
-            let repeat = if self.is_down() { Repeat::Never } else { Repeat::Query };
-            let body = self.reply(calls, request, repeat, PATIENCE * 2).await?;
-            let described: Description =
-                serde_json::from_slice(&body).map_err(|error| self.unreadable(&error))?;
-            self.deadline_ms.store(described.deadline_ms, Ordering::Relaxed);
-            Ok(described)
-        })
-    }
-
-    /// Sends one of Catga's built-in queries, and returns the body of the reply.
-    pub(crate) fn reply<'a>(
-        &'a self,
-        calls: &'a Calls,
-        request: CallRequest,
-        repeat: Repeat,
-        within: Duration,
-    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
-        Box::pin(async move { self.body_of(self.call(calls, request, repeat, within).await) })
-    }
-
-    /// As [`reply`](Self::reply), for a node that is still starting. The caller must ensure that the journal is not a
-    /// restored one that awaits `resume`.
-    pub(crate) fn reply_at_start<'a>(
-        &'a self,
-        node: &'a NodeContext,
-        mut request: CallRequest,
-        repeat: Repeat,
-        within: Duration,
-    ) -> BoxFuture<'a, Result<Bytes, Fault>> {
-        Box::pin(async move {
-            self.name_shard(&mut request);
-            let plan = CallPlan { kind: CallKind::of(&request), repeat, within };
-            let mut attempts = Attempts::default();
-            let answer = attempts.make(self, node, request, plan).await;
-            self.body_of(self.conclude(answer, attempts, repeat, node))
-        })
-    }
-
-    fn body_of(&self, answer: CallAnswer) -> Result<Bytes, Fault> {
-        match answer.said {
-            Said::Reply(body) => Ok(body),
-            Said::Fault(fault) => Err(fault),
-            other => Err(self.unreadable(&format_args!("it is {other:?}"))),
         }
     }
 

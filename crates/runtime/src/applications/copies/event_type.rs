@@ -51,6 +51,13 @@ impl EventVisitor for EventTypes {
     }
 }
 
+impl EventTypes {
+    /// The current and former names of each type.
+    pub(crate) fn names(&self) -> Vec<&'static [&'static str]> {
+        self.0.iter().map(|event_type| event_type.names).collect()
+    }
+}
+
 impl EventType {
     /// The category as it is spelled inside a `StreamName`.
     pub(crate) fn stored_category(&self) -> String {

@@ -5,6 +5,7 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, slice};
 
 use catga_calls::{CallTransport, check_application, check_message};
@@ -235,21 +236,14 @@ impl ImportOptions {
         if events.0.is_empty() && (forget_after.is_some() || (begins_now && !is_copied)) {
             invalid("`from_now` and `ended` apply to its events, and it has none".to_owned());
         }
-        let forget_after = forget_after.and_then(|text| {
-            let time = catga_config::parse_duration(&text);
-            if time.is_none() {
-                invalid(format!("`ended` is {text:?}, and must be a time such as `30d`"));
-            }
-            time
-        });
+        let forget_after = forget_after.and_then(|text| parse_ended(&text).map_err(invalid).ok());
 
         let import_of = |number: usize| {
             let application = applications[number].clone();
             let first_read = (begins_now && is_copied).then(|| cursor::stream_of(&application));
-            let copied = events.0.iter().map(|event_type| event_type.names).collect();
+            let copied = events.names();
             let mut link = Link::new(application, transports[number].clone(), copied, first_read);
-            link.recorded_by_both =
-                recorded_by_both.0.iter().map(|event_type| event_type.names).collect();
+            link.recorded_by_both = recorded_by_both.names();
             link.shard = shards.as_ref().map(|shards| ShardLink {
                 placement: shards.placement.clone(),
                 number,
@@ -284,6 +278,11 @@ impl ImportOptions {
     pub(crate) fn is_copied(&self) -> bool {
         !self.events.0.is_empty() || self.has_erasures
     }
+}
+
+fn parse_ended(text: &str) -> Result<Duration, String> {
+    catga_config::parse_duration(text)
+        .ok_or_else(|| format!("`ended` is {text:?}, and must be a time such as `30d`"))
 }
 
 /// The fault that fails the start because the import of `application` is wrong.

@@ -59,9 +59,7 @@ pub(crate) fn move_out<'a>(
                 "`{application}` has already answered, so it has a journal of its own"
             )));
         }
-        check_members(calls).await?;
-        check_other_imports(calls, link).await?;
-        check_read_events(calls, link)?;
+        check_release(calls, link).await?;
 
         let jobs = OpenJobs::read(scheduler).await?;
         let moves = |job: &OpenJob| job.is_foreign(scheduler) || job.has_name_in(send_prefixes);
@@ -98,6 +96,13 @@ pub(crate) fn move_out<'a>(
         let named_sends_left = jobs.named_sends_to(scheduler, application);
         Ok(HandedOver { backup, sagas, sends, named_sends_left })
     })
+}
+
+/// Fails unless the release that the members run is ready for the move.
+async fn check_release(calls: &Calls, link: &Link) -> Result<(), BackupError> {
+    check_members(calls).await?;
+    check_other_imports(calls, link).await?;
+    check_read_events(calls, link)
 }
 
 /// Creates the record of a move to `application` whose jobs have just been marked.

@@ -100,7 +100,8 @@ impl Provenance {
     ) -> Result<(), Fault> {
         if let Some(name) = self.find_name(journal, range, &self.events_added_since(proof)).await? {
             self.set_lacks(format!(
-                "events `{name}`, which another release has skipped; finish the release, and restart the node to rebuild it"
+                "events `{name}`, which another release has skipped; finish the release, and restart the node \
+                 to rebuild it"
             ));
         }
         Ok(())

@@ -169,7 +169,8 @@ pub(super) fn place_of(
     place
 }
 
-/// Makes one attempt to open the newest rebuild of `table`, check its statements against its schema, and read its notes.
+/// Makes one attempt to open the newest rebuild of `table`, check its statements against its schema, and read its
+/// notes.
 async fn open_one(
     backend: &dyn TableBackend,
     mut place: TablePlace,
