@@ -16,7 +16,8 @@ const NO_SAGA: Function = function!(|_, _, _| ok(""));
 
 /// Compares the cost of `size` more items of `work` at two sizes, on a node with a disk.
 fn assert_linear(size: u64, function: Function, work: impl AsyncFn(&mut TestApp, u64)) {
-    let [one, two, eight] = [size, 2 * size, 8 * size].map(|size| {
+    // The first start of a process also traces the shapes of its types.
+    let [_, one, two, eight] = [size, size, 2 * size, 8 * size].map(|size| {
         let test = async |host| {
             let mut app = TestApp::start(&host, function).await;
             app.dir = Some("/data");

@@ -17,7 +17,8 @@ fn history(cluster: &TestCluster, number: usize) -> (Vec<std::path::PathBuf>, us
     let contents =
         paths.iter().map(|path| decompressed(&disk.contents(path).expect("it is there")));
     let deposits = contents.map(|bytes| bytes.windows(name.len()).filter(|it| it == name).count());
-    let deposits = deposits.sum();
+    // The event's entry in the catalog has the name in its key and in its value.
+    let deposits = deposits.sum::<usize>() - 2;
     (paths, deposits)
 }
 

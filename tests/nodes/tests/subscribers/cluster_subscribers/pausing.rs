@@ -61,7 +61,7 @@ fn subscriber_pauses_at_its_limits() {
 /// The same event in the format of another build.
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "parcel.ordered", stream = Parcel, key = parcel)]
-struct OrderedOtherwise {
+struct Ordered {
     parcel: String,
 }
 
@@ -70,7 +70,7 @@ fn undecodable_event_pauses_the_subscriber() {
     catga_testkit::run(13, async |host| {
         let shop = ParcelShop::start(&host, &["notify"]).await;
         shop.order(0, "a", 1).await;
-        let otherwise = OrderedOtherwise { parcel: "a".to_owned() };
+        let otherwise = Ordered { parcel: "a".to_owned() };
         shop.nodes[0].publish(otherwise).await.expect("published");
         let is_paused = || match shop.owner("notify").map(|it| it.state) {
             Some(SubscriberState::Paused { error }) => error.contains("parcel.ordered"),
