@@ -325,14 +325,34 @@ fn a_resumed_copy_does_not_stop_an_original_that_has_gone_on() {
 }
 
 #[test]
-fn a_journal_serves_beside_no_backups_of_another_service() {
+fn a_journal_that_has_begun_without_seeing_the_backups_is_refused_beside_them() {
     on_each_backend(async |site| {
-        let other = site.cluster.start_alone(SPARE, site.shop()).await.expect("it starts");
-        site.order(&other).await;
-        let nodes = site.start_with(shop).await;
+        let lost = site.cluster.start_alone(SPARE, site.shop()).await.expect("it starts");
+        site.order(&lost).await;
+        let objects = Arc::new(DirectoryObjects::new(site.test.files(), "/empty"));
+        let empty = Backups::new("test://bucket").in_objects(objects);
+        let nodes = site.start_with(|| shop().backup_every(EVERY, empty.clone())).await;
         site.stop(&nodes).await;
         let why = site.refusals(|| site.shop()).await;
         assert!(why.contains("set another directory or prefix in BACKUP_DIR"), "{why}");
+    });
+}
+
+#[test]
+fn an_established_journal_serves_beside_the_backups_of_another_and_hides_none() {
+    run(1, async |test| {
+        let site = Site::new(Kind::Single, &test);
+        let other = site.cluster.start_alone(SPARE, site.shop()).await.expect("it starts");
+        site.order(&other).await;
+        site.stop(&site.start_with(shop).await).await;
+        let newest = site.newest();
+
+        let nodes = site.start().await;
+        test.advance(3 * EVERY).await;
+        let warnings = nodes[0].health().degraded.concat();
+        assert!(warnings.contains("is of an unrelated journal"), "{warnings}");
+        site.stop(&nodes).await;
+        assert_eq!(site.newest(), newest);
     });
 }
 

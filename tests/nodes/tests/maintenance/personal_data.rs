@@ -484,6 +484,7 @@ async fn new_subscribers_get_the_erasures_that_a_restore_repeats() -> Result<(),
     let ((erased, deliveries), mut count) = (std::sync::mpsc::channel(), 0);
     let builder = Catga::builder().personal_data(RootKeys::parse(OLD)?);
     let node = builder.service(|_| MailingList(erased)).data_dir(&*restored).start().await?;
+    node.resume_restored().await?;
     let have_both = || {
         count += deliveries.try_iter().count();
         count == 2

@@ -14,16 +14,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, Timestamp};
+use catga_core::{Fault, Offset, StreamName, Timestamp};
 use catga_host::{Backoff, Host, timeout};
 use catga_journal::{Ancestry, Journal, RecordWatch, RestorePoint, Survey};
 
-use super::refusal::{Refusal, is_waived};
+use super::refusal::{FOUNDED, Refusal, is_waived, unrelated};
 use super::{on_background_thread, on_thread};
 use crate::command::Commands;
+use crate::command::commit::Writes;
 use crate::command::forward::catch_up;
 use crate::command::hold;
 use crate::command::lineage::{RESUMED, is_resumed};
+use crate::command::stored::encode;
 use crate::maintenance::people::{read_listed, repeat_listed};
 use crate::{Backup, BackupError, Backups, Parts};
 
@@ -44,6 +46,8 @@ pub(crate) struct BackupGate {
     continued_at_ms: AtomicU64,
     /// True once the store has answered. An operator's option to insist counts only until then.
     is_decided: AtomicBool,
+    /// True if the journal had no effect when this node started.
+    is_founder: AtomicBool,
     resumes: Arc<RecordWatch>,
 }
 
@@ -61,6 +65,7 @@ impl BackupGate {
             journal: parts.journal.clone(),
             continued_at_ms: AtomicU64::new(0),
             is_decided: AtomicBool::new(false),
+            is_founder: AtomicBool::new(false),
             resumes: parts.journal.watch_records(RESUMED),
             host,
         })
@@ -72,6 +77,11 @@ impl BackupGate {
         data_dir: Option<&Path>,
         start_wait: Duration,
     ) -> Result<Option<Comparison>, Fault> {
+        let is_empty = || self.journal.applied().get() == Offset::ZERO;
+        if is_empty() {
+            catch_up(&*self.host, &*self.journal, start_wait).await?;
+            self.is_founder.store(is_empty(), Ordering::Relaxed);
+        }
         // A later step of the start reports a restore point that cannot be read.
         let pending = data_dir.map(|dir| RestorePoint::read(&*self.host.files(), dir));
         let Ok(pending) = pending.transpose() else { return Ok(None) };
@@ -126,6 +136,17 @@ impl BackupGate {
         }
     }
 
+    /// Marks a journal that this start has founded. This follows [`complete`](Self::complete), so that a peer that finds
+    /// the mark also finds an operator's decision.
+    pub(crate) async fn mark_if_founded(&self, commands: &Commands) -> Result<(), Fault> {
+        if !self.is_founder.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let mut writes = Writes::default();
+        writes.put(StreamName::from_stored(FOUNDED), encode(&self.journal.incarnation()));
+        commands.request_writes(writes).await
+    }
+
     /// Compares a running node with its backups, and stops the node if it must not serve. In the returned survey, `own`
     /// is a backup that the journal continues.
     ///
@@ -158,7 +179,17 @@ impl BackupGate {
                 return Err(fault.message().to_owned());
             }
         }
-        self.go_on(commands, comparison).await.map_err(|error| error.to_string())
+        let ancestry = comparison.ancestry.clone();
+        let survey = self.go_on(commands, comparison).await.map_err(|error| error.to_string())?;
+        let to_text = |fault: Fault| fault.to_string();
+        match unrelated(&*self.journal, &ancestry, &survey).map_err(to_text)? {
+            None => self.without_waived(survey).map_err(to_text),
+            // A backup of this journal would hide those of the other.
+            Some(Backup { number, at, .. }) => Err(format!(
+                "its newest backup, {number} of {at}, is of an unrelated journal. Set another directory or prefix in \
+                 BACKUP_DIR. If this journal has replaced that one, run `backup` once"
+            )),
+        }
     }
 
     /// Checks the node at intervals until it shuts down. With a schedule, the timer of the backups does that.
@@ -278,8 +309,13 @@ impl BackupGate {
                 );
             }
         }
+        Ok(survey)
+    }
+
+    /// Leaves out a backup that an operator has given up, so that the schedule makes the next one at once.
+    fn without_waived(&self, mut survey: Survey) -> Result<Survey, Fault> {
         if let Some(own) = &survey.own
-            && is_waived(journal, &survey, own)?
+            && is_waived(&*self.journal, &survey, own)?
         {
             survey.own = None;
         }

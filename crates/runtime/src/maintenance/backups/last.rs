@@ -8,7 +8,7 @@ use std::time::Duration;
 use catga_host::timeout;
 use catga_journal::Ancestry;
 
-use super::refusal::Refusal;
+use super::refusal::{Refusal, unrelated};
 use super::{BackupMaker, may_be_copy, on_thread, prepare};
 use crate::{BackupError, Backups};
 
@@ -71,6 +71,7 @@ impl BackupMaker {
             Some(own) if survey.waiver(own, ancestry.incarnation).is_some() => {}
             Some(own) if own.position.offset >= applied => return Ok(()),
             Some(_) => into = into.only_advancing(),
+            None if unrelated(journal, &ancestry, &survey)?.is_some() => return Ok(()),
             None if survey.newest.is_some() && may_be_copy(commands).await? => return Ok(()),
             None => {}
         }

@@ -1,10 +1,14 @@
 //! The rule of the [gate](super::gate): in which cases a journal does not continue its backups, and what to do then.
 
-use catga_core::{Fault, FaultCode, Offset, Timestamp};
+use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use catga_journal::{Ancestry, Journal, Replacement, Survey};
 
 use crate::command::lineage::is_resumed;
+use crate::command::stored::read;
 use crate::{Backup, Backups};
+
+/// The key of the record that a journal gets if it is founded with a directory for backups. It has the incarnation.
+pub(super) const FOUNDED: &str = "catga.journal/founded-with-backups";
 
 /// Why a journal must not serve beside its backups.
 #[derive(Clone, Debug)]
@@ -13,7 +17,7 @@ pub(super) enum Refusal {
     Replaced(Replacement),
     /// It lacks effects of its own newest backup.
     Behind(Backup),
-    /// All backups are of unrelated journals. This is the newest.
+    /// It was founded in the belief that there are no backups, and all are of unrelated journals. This is the newest.
     Unrelated(Backup),
     /// It was restored and resumed, but its original has made this backup since the restore.
     Overtaken(Backup),
@@ -35,8 +39,8 @@ impl Refusal {
         {
             return Ok(Some(Self::Behind(own.clone())));
         }
-        if let Some(newest) = survey.unrelated(ancestry)
-            && !is_waived(journal, survey, newest)?
+        if let Some(newest) = unrelated(journal, ancestry, survey)?
+            && may_replace_lost_journal(journal).await?
         {
             return Ok(Some(Self::Unrelated(newest.clone())));
         }
@@ -125,6 +129,28 @@ impl Refusal {
             format!("this node does not serve: {}. {remedy}. {insist}", self.cause(backups));
         Fault::new(FaultCode::WrongState, message)
     }
+}
+
+/// The newest backup, if all are of unrelated journals, and no operator has let this journal follow them.
+pub(super) fn unrelated<'s>(
+    journal: &dyn Journal,
+    ancestry: &Ancestry,
+    survey: &'s Survey,
+) -> Result<Option<&'s Backup>, Fault> {
+    match survey.unrelated(ancestry) {
+        Some(newest) if !is_waived(journal, survey, newest)? => Ok(Some(newest)),
+        _ => Ok(None),
+    }
+}
+
+/// True if the journal is new, or was when it got its directory: it may have begun empty while the volume of the
+/// backups was missing. A journal that had its data before only shares the directory with another service.
+async fn may_replace_lost_journal(journal: &dyn Journal) -> Result<bool, Fault> {
+    if journal.applied().get() == Offset::ZERO {
+        return Ok(true);
+    }
+    let founded = read::<u64>(journal, &StreamName::from_stored(FOUNDED)).await?;
+    Ok(founded.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
 }
 
 /// True if an operator has let this very journal lack `backup`.

@@ -66,6 +66,9 @@ impl Starting {
             let before_listed = Box::pin(gate.complete(commands, comparison)).await;
             before_erasures = before_erasures.or(before_listed.map_err(journal_fault)?);
         }
+        if let Some(gate) = &self.backup_gate {
+            Box::pin(gate.mark_if_founded(commands)).await.map_err(journal_fault)?;
+        }
         if commands.releases.outdated().is_none() {
             Box::pin(self.check_indexes_and_imports(commands)).await?;
         }
