@@ -5,6 +5,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use catga::prelude::*;
+use catga::status::Survives;
 use catga_http::{Routes, Server};
 
 /// Makes the test below the program.
@@ -15,6 +16,9 @@ const CONFIGURED: (&str, &str) = ("TEST_IS_CONFIGURED", "1");
 
 /// Makes the program build routers, as one that serves them itself.
 const MOUNTS: (&str, &str) = ("TEST_MOUNTS", "1");
+
+/// Makes the program accept no journal in memory, as by default.
+const KEEPS_ORDERS: (&str, &str) = ("TEST_KEEPS_ORDERS", "1");
 
 /// Starts and stops a server without callers in `dir`, and returns its log.
 fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
@@ -27,13 +31,19 @@ fn run_in(dir: &Path, variables: &[(&str, &str)]) -> String {
 async fn program() {
     let _logging = catga::logging::start().expect("it is the only subscriber");
     let mut builder = Catga::builder();
+    if env::var_os(KEEPS_ORDERS.0).is_none() {
+        builder = builder.durability_min(Survives::Nothing);
+    }
     if env::var_os(CONFIGURED.0).is_some() {
         match Config::load() {
             Ok(config) => builder = builder.config(&config),
             Err(error) => return tracing::error!("{error}"),
         }
     }
-    let node = builder.start().await.expect("it starts");
+    let node = match builder.start().await {
+        Ok(node) => node,
+        Err(error) => return tracing::error!("{error}"),
+    };
     if env::var_os(MOUNTS.0).is_some() {
         let nested = Routes::new("").into_router(node.clone());
         let merged = Routes::new("").merge_into(axum::Router::new(), node);
@@ -84,6 +94,18 @@ fn a_program_that_serves_the_router_itself_gets_none_with_unread_settings() {
     assert_eq!(log.matches("serving").count(), 2, "{log}");
 }
 
+#[test]
+fn a_deployment_without_a_data_directory_does_not_serve() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = run_in(dir.path(), &[KEEPS_ORDERS, CONFIGURED]);
+    assert!(log.contains("DATA_DIR") && log.contains("DURABILITY_MIN=nothing"), "{log}");
+    assert!(!log.contains("serving"), "{log}");
+    let log = run_in(dir.path(), &[KEEPS_ORDERS, CONFIGURED, ("DURABILITY_MIN", "nothing")]);
+    assert!(log.contains("serving"), "{log}");
+    let log = run_in(dir.path(), &[KEEPS_ORDERS, CONFIGURED, ("DURABILITY_MIN", "some")]);
+    assert!(log.contains("it must be nothing, process-end") && !log.contains("serving"), "{log}");
+}
+
 #[track_caller]
 fn assert_unread(log: &str, names: &str) {
     let error = format!("does not apply {names}: add `.config(&Config::load()?)`");
@@ -124,12 +146,12 @@ fn a_byte_order_mark_or_blanks_before_a_name_do_not_open_the_server() {
 fn a_program_with_a_configuration_names_the_right_spelling() {
     let dir = tempfile::tempdir().expect("a directory");
     let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_HTTP_TOKENS_KEYS_URL", "x")]);
-    assert!(log.contains("as CATGA__HTTP__TOKENS__KEYS_URL, or unset it"), "{log}");
+    assert!(log.contains("name it CATGA__HTTP__TOKENS__KEYS_URL."), "{log}");
     assert!(!log.contains(".config(") && !log.contains("serving"), "{log}");
     let log = run_in(dir.path(), &[CONFIGURED, ("HTTP_TOKENS_ISSUER", "x")]);
     assert!(log.contains("is it CATGA__HTTP__TOKENS__ISSUER?") && log.contains("serving"), "{log}");
     let log = run_in(dir.path(), &[CONFIGURED, ("CATGA_CONFG", "shop.toml")]);
-    assert!(log.contains("CATGA_CONFG has no effect") && log.contains("serving"), "{log}");
+    assert!(log.contains("CATGA_CONFG has no effect") && !log.contains("serving"), "{log}");
 }
 
 #[test]

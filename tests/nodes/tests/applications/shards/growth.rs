@@ -526,12 +526,18 @@ fn the_export_follows_each_way_to_place_a_stream() {
 
 #[tokio::test]
 async fn only_a_shard_makes_its_first_backup_beside_the_folders_of_other_shards() {
-    for (builder, is_shard) in [(alone(&placed(2), 0), true), (without_shards(), false)] {
+    let calls = MemoryCalls::new();
+    for (builder, is_shard) in [(shard(&calls, &placed(2), 0), true), (without_shards(), false)] {
         let dir = tempfile::tempdir().expect("a directory");
         let backups = dir.path().join("backups");
         std::fs::create_dir_all(backups.join("us")).expect("the folder of the second shard");
         let node = start_in(builder, &dir.path().join("data")).await.expect("it starts");
+        let mut witness = None;
+        if is_shard {
+            witness = Some(Box::pin(shard(&calls, &placed(2), 1).start()).await.expect("it starts"));
+        }
         node.send(Book(0, 100)).await.expect("booked");
+        drop(witness);
         let made = node.backup(catga::admin::Backups::new(backups)).await;
         assert_eq!(made.is_ok(), is_shard, "{made:?}");
     }

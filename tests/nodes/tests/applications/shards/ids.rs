@@ -83,6 +83,8 @@ fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
         let calls = MemoryCalls::new();
         let cluster = TestCluster::on_raft(&host, 1, 3);
         let nodes = cluster.start_all(|_| shard(&calls, &shards, 0)).await;
+        let witness = shard(&calls, &shards, 1).host(host.clone());
+        let _witness = Box::pin(witness.start()).await.expect("it starts");
         for node in nodes.iter().cycle().take(12) {
             let payment = node.send(Pay("0".into(), Payer::Saga)).await.expect("it ends");
             assert_eq!(shards.number_of(&payment), Some(0));
@@ -97,18 +99,20 @@ fn each_node_of_a_new_cluster_draws_the_ids_of_its_shard() {
 async fn an_older_journal_keeps_the_ids_of_its_sagas() {
     let root = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/shards"), root.path());
-    let start = async |shards: &Shards, dir: &str| {
-        let builder = shard(&MemoryCalls::new(), shards, 0).saga_id_salt(7);
+    let calls = MemoryCalls::new();
+    let start = async |calls: &MemoryCalls, shards: &Shards, dir: &str| {
+        let builder = shard(calls, shards, 0).saga_id_salt(7);
         let data = DataDir::new(root.path().join(dir)).segment_bytes(4096);
         Box::pin(builder.data_dir(data).start()).await.expect("it starts")
     };
     let shards = keyed(Shards::hashed("accounts", 4)).streams::<Counter>().ids_are_not_keys();
-    let old = start(&shards, "hashed").await;
+    let old = start(&calls, &shards, "hashed").await;
+    let _witness = Box::pin(shard(&calls, &shards, 1).start()).await.expect("it starts");
 
     let id = act(&old, "0", Deed::CountNew).await.expect("a command draws its ids");
     assert_eq!(shards.number_of(&id), Some(0));
 
-    let alone = start(&one(), "alone").await;
+    let alone = start(&MemoryCalls::new(), &one(), "alone").await;
     for number in 0..10 {
         let id = async |node: &Node| {
             node.send(Pay("0".into(), Payer::Nobody)).key(format!("k{number}")).await

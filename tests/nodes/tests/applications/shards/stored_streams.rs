@@ -22,14 +22,25 @@ fn shards(count: usize, moved: &'static str) -> Shards {
 }
 
 async fn start(host: &Arc<VirtualHost>, shards: Shards) -> Result<Node, StartError> {
-    let builder = shard(&MemoryCalls::new(), &shards, 0).host(host.clone());
+    start_over(&MemoryCalls::new(), host, shards).await
+}
+
+async fn start_over(
+    calls: &MemoryCalls,
+    host: &Arc<VirtualHost>,
+    shards: Shards,
+) -> Result<Node, StartError> {
+    let builder = shard(calls, &shards, 0).host(host.clone());
     Box::pin(builder.data_dir(DataDir::new("/data").segment_bytes(1 << 16)).start()).await
 }
 
 #[test]
 fn an_appended_shard_takes_no_stored_key() {
     run(1, async |host| {
-        let node = start(&host, shards(2, "")).await.expect("it starts");
+        let calls = MemoryCalls::new();
+        let node = start_over(&calls, &host, shards(2, "")).await.expect("it starts");
+        let witness = shard(&calls, &shards(2, ""), 1).host(host.clone());
+        let _witness = Box::pin(witness.start()).await.expect("it starts");
         for number in 0..2500 {
             let key = format!("key-{number:04}");
             act(&node, &key, Deed::Count(key.clone())).await.expect("counted");
@@ -65,7 +76,10 @@ async fn data_that_was_stored_without_a_place_needs_a_declaration_that_fits_it()
         four().aggregate::<Invoice>(invoices).aggregate::<Counter>(others).index(EMAILS, others)
     };
     let per_shard = declared(Sharded::PerShard, Sharded::PerShard);
-    let node = start_in(dir.path(), &per_shard).await.expect("it starts");
+    let calls = MemoryCalls::new();
+    let first = shard(&calls, &per_shard, 0).data_dir(dir.path());
+    let node = Box::pin(first.start()).await.expect("it starts");
+    let _witness = Box::pin(shard(&calls, &per_shard, 1).start()).await.expect("it starts");
     for number in 0..20 {
         let name = format!("name-{number}");
         act(&node, "0", Deed::Issue("0".into(), number)).await.expect("issued");
