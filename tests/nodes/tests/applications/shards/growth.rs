@@ -534,7 +534,8 @@ async fn only_a_shard_makes_its_first_backup_beside_the_folders_of_other_shards(
         let node = start_in(builder, &dir.path().join("data")).await.expect("it starts");
         let mut witness = None;
         if is_shard {
-            witness = Some(Box::pin(shard(&calls, &placed(2), 1).start()).await.expect("it starts"));
+            witness =
+                Some(Box::pin(shard(&calls, &placed(2), 1).start()).await.expect("it starts"));
         }
         node.send(Book(0, 100)).await.expect("booked");
         drop(witness);
