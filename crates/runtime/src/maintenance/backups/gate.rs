@@ -234,7 +234,7 @@ impl BackupGate {
         loop {
             let ancestry = Ancestry::read(journal).await.map_err(Undecided::Unreadable)?;
             let ancestry = ancestry.with_pending(pending);
-            let refusal = Refusal::find(journal, &ancestry, &survey).await;
+            let refusal = self.refusal(&ancestry, &survey).await;
             let refusal = refusal.map_err(Undecided::Unreadable)?;
             if let (None, Some(own)) = (&refusal, &survey.own) {
                 self.continued_at_ms.store(own.at.as_millis(), Ordering::Relaxed);
@@ -250,6 +250,15 @@ impl BackupGate {
     /// True if `backup`, which the journal lacks, has followed one that it has. The node was not behind at its start.
     fn is_of_running_copy(&self, backup: &Backup) -> bool {
         (1..=backup.at.as_millis()).contains(&self.continued_at_ms.load(Ordering::Relaxed))
+    }
+
+    async fn refusal(
+        &self,
+        ancestry: &Ancestry,
+        survey: &Survey,
+    ) -> Result<Option<Refusal>, Fault> {
+        let is_new = self.is_founder.load(Ordering::Relaxed);
+        Refusal::find(&*self.journal, ancestry, survey, is_new).await
     }
 
     fn may_insist(&self, survey: &Survey) -> bool {
@@ -281,7 +290,7 @@ impl BackupGate {
                     survey.succeed(ancestry, Timestamp::from_millis(self.host.wall_ms()));
                 }
             }
-            *refusal = Refusal::find(journal, ancestry, survey).await?;
+            *refusal = self.refusal(ancestry, survey).await?;
         }
         self.store_decisions(survey).await
     }
@@ -301,7 +310,7 @@ impl BackupGate {
             let listed = on_background_thread(&*self.host, listed).await?;
             repeat_listed(commands, &self.backups, &listed).await?;
             // Judged again, since `resume` may have come after the comparison.
-            if Refusal::find(journal, &ancestry, &survey).await?.is_none() {
+            if self.refusal(&ancestry, &survey).await?.is_none() {
                 survey.succeed(&ancestry, Timestamp::from_millis(self.host.wall_ms()));
                 self.store_decisions(&survey).await?;
                 tracing::info!(

@@ -62,7 +62,8 @@ impl BackupMaker {
         };
 
         // This is also the case of a member that lags behind the backups.
-        if Refusal::find(journal, &ancestry, &survey).await?.is_some() {
+        let is_new = false;
+        if Refusal::find(journal, &ancestry, &survey, is_new).await?.is_some() {
             return Ok(());
         }
         let applied = journal.applied().get();

@@ -25,10 +25,12 @@ pub(super) enum Refusal {
 
 impl Refusal {
     /// Compares what this node has applied with `survey`. A node that lags must catch up before it trusts a refusal.
+    /// `is_new` is true if this process has started on an empty journal.
     pub(super) async fn find(
         journal: &dyn Journal,
         ancestry: &Ancestry,
         survey: &Survey,
+        is_new: bool,
     ) -> Result<Option<Self>, Fault> {
         if let Some(replacement) = survey.replacement(ancestry) {
             return Ok(Some(Self::Replaced(replacement)));
@@ -40,7 +42,7 @@ impl Refusal {
             return Ok(Some(Self::Behind(own.clone())));
         }
         if let Some(newest) = unrelated(journal, ancestry, survey)?
-            && may_replace_lost_journal(journal).await?
+            && (is_new || was_founded_with_backups(journal).await?)
         {
             return Ok(Some(Self::Unrelated(newest.clone())));
         }
@@ -143,12 +145,9 @@ pub(super) fn unrelated<'s>(
     }
 }
 
-/// True if the journal is new, or was when it got its directory: it may have begun empty while the volume of the
+/// True if the journal was new when it got its directory: it may have begun empty while the volume of the
 /// backups was missing. A journal that had its data before only shares the directory with another service.
-async fn may_replace_lost_journal(journal: &dyn Journal) -> Result<bool, Fault> {
-    if journal.applied().get() == Offset::ZERO {
-        return Ok(true);
-    }
+async fn was_founded_with_backups(journal: &dyn Journal) -> Result<bool, Fault> {
     let founded = read::<u64>(journal, &StreamName::from_stored(FOUNDED)).await?;
     Ok(founded.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
 }
