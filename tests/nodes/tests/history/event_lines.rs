@@ -509,6 +509,7 @@ fn an_event_that_was_split_is_exported_as_each_of_its_parts() {
 
     #[derive(Event, Serialize, Deserialize)]
     #[event(name = "account.used", stream = Usage, key = account, past = PaidV1)]
+    #[event(past_stream = "account")]
     struct Used {
         account: u64,
     }

@@ -111,6 +111,31 @@ fn a_past_schema_reads_no_event_of_another_aggregate() {
 }
 
 #[test]
+fn a_past_name_that_only_another_aggregate_has_stored_needs_its_stream() {
+    event!(Placed, name = "placed", stream = Order, past = CreatedV1, past_stream = "invoice");
+    impl From<CreatedV1> for Placed {
+        fn from(past: CreatedV1) -> Self {
+            Self { id: past.id }
+        }
+    }
+
+    run(1, async |host| {
+        let builder = || Catga::builder().host(host.clone()).data_dir("/data");
+        let node = builder().start().await.expect("it starts");
+        node.publish(Billed { id: 2 }).await.expect("recorded");
+        node.shutdown().await;
+
+        let topic = MemoryBroker::new().topic("out");
+        let outbox = || Outbox::new("out", topic.clone()).from_start();
+        let started = builder().publish(outbox().event::<self::Placed>()).start().await;
+        let why = started.map(drop).expect_err("refused").to_string();
+        assert!(why.contains("add `past_stream = \"invoice\"`"), "{why}");
+        let _node = builder().publish(outbox().event::<Placed>()).start().await.expect("it starts");
+        catga_tests::wait_until("it is published", || topic.messages().len() == 1).await;
+    });
+}
+
+#[test]
 fn an_event_without_its_past_schema_is_read_by_the_next_one() {
     assert_eq!(published(with_invoices(), Outbox::event::<Third>).0[0], 100);
 }

@@ -52,7 +52,12 @@ impl Declarations {
         let mut refusals = Vec::new();
         for entry in &stored.entries {
             let found = match (entry.kind, self.answers.get(entry.name.as_str())) {
-                (EntryKind::Event, _) => self.compare_event(entry, predecessor),
+                (EntryKind::Event, _) => {
+                    let mut found = self.compare_event(entry, predecessor);
+                    let named = self.named.events.iter();
+                    found.extend(named.filter_map(|event| missed_past(event, entry, stored)));
+                    found
+                }
                 (EntryKind::Reply, Some(answers)) => compare_reply(entry, answers),
                 (EntryKind::Rejection, Some(answers)) => compare_rejection(entry, answers),
                 // Nothing reads the answers of a command that is gone.
@@ -206,6 +211,26 @@ fn compare_type(event: &EventShape, entry: &StoredEntry) -> Vec<Refusal> {
     let mut refusals = refusals_of(entry, reader, schema.differences(&entry.shape));
     refusals.extend(changed_key(event, entry));
     refusals
+}
+
+/// Refuses a type whose past schema has a former name, if only other aggregates have stored events of that name. That
+/// is so if the event of `entry` was split, and `event` is a part that has moved.
+fn missed_past(event: &EventShape, entry: &StoredEntry, stored: &StoredCatalog) -> Option<Refusal> {
+    let StoredEntry { name, category, .. } = entry;
+    let [own] = event.categories else { return None };
+    let is_missed = event.name != name
+        && has_name(event, entry)
+        && !stored.events().any(|other| other.name == *name && reads(event, other));
+    is_missed.then(|| Refusal {
+        name: name.clone(),
+        problem: format!(
+            "`{}` has `{name}` as a past schema, and would skip the stored events of that name in `{category}`",
+            event.name
+        ),
+        remedy: format!(
+            "add `past_stream = \"{category}\"` to the event. If those are other events, add `past_stream = \"{own}\"`"
+        ),
+    })
 }
 
 /// Refuses a type that gives the events of `entry` other streams of the same aggregate.
