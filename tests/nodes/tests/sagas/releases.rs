@@ -126,7 +126,7 @@ fn the_jobs_of_a_restored_backup_are_held_until_they_are_resumed() {
         app.restart().await;
         app.pass(10 * SECOND).await;
         app.assert_blocked(SagaState::Waiting, "held after a restore").await;
-        app.assert_warns("held until `resume`: 3").await;
+        app.assert_warns("the journal was restored from a backup").await;
         assert_eq!([app.partner.calls(), app.notes().await], [["a"], ["b"]]);
         app.node().resume_restored().await.expect("resumed");
         assert_eq!(app.answer().await, ok("old"));

@@ -87,7 +87,7 @@ fn a_subscriber_that_a_release_has_left_out_keeps_its_events_until_it_is_removed
         app.pass(MINUTE).await;
         assert_eq!(misses(app.node()), [r#"{kind="subscriber",name="display"} 1"#]);
         let reasons = app.node().health().degraded.concat();
-        assert!(reasons.contains("subscriber `display` has missed"), "{reasons}");
+        assert!(reasons.contains("`display` is paused: it has missed"), "{reasons}");
     });
 }
 
