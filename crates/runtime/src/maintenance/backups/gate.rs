@@ -27,7 +27,7 @@ use crate::command::hold;
 use crate::command::lineage::{RESUMED, is_resumed};
 use crate::command::stored::encode;
 use crate::maintenance::people::{read_listed, repeat_listed};
-use crate::{Backup, BackupError, Backups, Parts};
+use crate::{Backup, BackupError, Backups};
 
 /// How long a starting node waits for the store.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
@@ -59,14 +59,14 @@ pub(crate) struct Comparison {
 }
 
 impl BackupGate {
-    pub(crate) fn new(host: Arc<dyn Host>, parts: &Parts, backups: Backups) -> Arc<Self> {
+    pub(crate) fn new(host: Arc<dyn Host>, journal: Arc<dyn Journal>, backups: Backups) -> Arc<Self> {
         Arc::new(Self {
-            backups: (parts.locate)(backups),
-            journal: parts.journal.clone(),
+            backups,
             continued_at_ms: AtomicU64::new(0),
             is_decided: AtomicBool::new(false),
             is_founder: AtomicBool::new(false),
-            resumes: parts.journal.watch_records(RESUMED),
+            resumes: journal.watch_records(RESUMED),
+            journal,
             host,
         })
     }

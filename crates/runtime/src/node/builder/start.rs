@@ -225,7 +225,7 @@ impl UntypedBuilder {
         let durability = Durability::new(options.durability_min, &*host, parts.data_dir.as_deref());
         let Options { limits, saga_id_salt, backups, continued_backups, .. } = options;
         let backup_gate =
-            continued_backups.map(|backups| BackupGate::new(host.clone(), &parts, backups));
+            continued_backups.map(parts.locate).map(|backups| BackupGate::new(host.clone(), parts.journal.clone(), backups));
         Ok(Starting {
             name,
             host,
