@@ -59,7 +59,11 @@ pub(crate) struct Comparison {
 }
 
 impl BackupGate {
-    pub(crate) fn new(host: Arc<dyn Host>, journal: Arc<dyn Journal>, backups: Backups) -> Arc<Self> {
+    pub(crate) fn new(
+        host: Arc<dyn Host>,
+        journal: Arc<dyn Journal>,
+        backups: Backups,
+    ) -> Arc<Self> {
         Arc::new(Self {
             backups,
             continued_at_ms: AtomicU64::new(0),

@@ -224,8 +224,9 @@ impl UntypedBuilder {
 
         let durability = Durability::new(options.durability_min, &*host, parts.data_dir.as_deref());
         let Options { limits, saga_id_salt, backups, continued_backups, .. } = options;
-        let backup_gate =
-            continued_backups.map(parts.locate).map(|backups| BackupGate::new(host.clone(), parts.journal.clone(), backups));
+        let backup_gate = continued_backups
+            .map(parts.locate)
+            .map(|backups| BackupGate::new(host.clone(), parts.journal.clone(), backups));
         Ok(Starting {
             name,
             host,
