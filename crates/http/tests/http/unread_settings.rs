@@ -106,6 +106,14 @@ fn a_deployment_without_a_data_directory_does_not_serve() {
     assert!(log.contains("it must be nothing, process-end") && !log.contains("serving"), "{log}");
 }
 
+#[test]
+fn a_replica_with_a_secret_and_no_members_begins_no_journal_of_its_own() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let secret = ("CLUSTER_SECRET", "known to all of its members");
+    let log = run_in(dir.path(), &[CONFIGURED, ("DATA_DIR", "data"), secret]);
+    assert!(log.contains("set CLUSTER_MEMBERS") && !log.contains("serving"), "{log}");
+}
+
 #[track_caller]
 fn assert_unread(log: &str, names: &str) {
     let error = format!("does not apply {names}: add `.config(&Config::load()?)`");

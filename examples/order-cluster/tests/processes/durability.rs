@@ -28,11 +28,8 @@ fn a_data_directory_in_memory_needs_the_setting_that_the_refusal_names() {
 }
 
 #[test]
-fn replicas_with_a_secret_and_no_members_do_not_begin_journals_of_their_own() {
-    let secret = ("CLUSTER_SECRET", "known to all of its members");
+fn a_misspelled_list_of_members_stops_the_start() {
     let misspelled = ("CLUSTER_MEMBER", "http://localhost:5001");
     let (code, output) = run_to_end(ONE_NODE, &[misspelled, ("PORT", "0")]);
     assert!(code == 1 && output.contains("name it CLUSTER_MEMBERS"), "{output}");
-    let (code, output) = run_to_end(ONE_NODE, &[secret, ("PORT", "0")]);
-    assert!(code == 1 && output.contains("set CLUSTER_MEMBERS"), "{output}");
 }
