@@ -91,6 +91,8 @@ pub(crate) struct Provenance {
     excused_upto: AtomicU64,
     /// True if this node has a former state of the view that this release cannot continue, as of another version.
     has_former: AtomicBool,
+    /// True if that state has the view's own version, and this release cannot decode it.
+    is_former_undecodable: AtomicBool,
 }
 
 /// Collects the stream categories of the events that a view folds, such as `order` for the stream `order/7`.
@@ -126,6 +128,7 @@ macro_rules! provenance {
             waived_lack: OnceLock::new(),
             excused_upto: AtomicU64::new(0),
             has_former: AtomicBool::new(false),
+            is_former_undecodable: AtomicBool::new(false),
         }
     }};
 }
@@ -155,6 +158,12 @@ impl Provenance {
     /// Notes that this node has a former state of the view that this release cannot continue.
     pub(crate) fn note_former(&self) {
         self.has_former.store(true, Ordering::Relaxed);
+    }
+
+    /// As [`note_former`](Self::note_former), for a checkpoint of this version that this release cannot decode.
+    pub(crate) fn note_undecodable(&self) {
+        self.note_former();
+        self.is_former_undecodable.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn has_former(&self) -> bool {

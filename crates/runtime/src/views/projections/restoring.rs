@@ -130,7 +130,7 @@ pub(super) async fn restore(
         return Ok(None);
     }
     if decode_into(cell, projection, state).is_none() {
-        provenance.note_former();
+        provenance.note_undecodable();
         return Ok(None);
     }
     if let Some(proof) = &proof {

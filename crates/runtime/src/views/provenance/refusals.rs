@@ -1,6 +1,8 @@
 //! Refuses the start of a release that would lose forgotten events of a view, unless the program or an operator accepts
 //! that by the id in the refusal.
 
+use std::sync::atomic::Ordering;
+
 use catga_core::{Offset, payload_hash};
 use catga_host::Environment;
 use catga_journal::Journal;
@@ -59,6 +61,10 @@ impl Provenance {
     /// Programs write this id, so no release may compute it differently.
     fn id_of_fresh_start(&self) -> String {
         let view = format!("{} {} {}", self.kind, self.name, self.version);
+        // The attribute may still have the id with which this version began. That must not cover a second loss.
+        if self.is_former_undecodable.load(Ordering::Relaxed) {
+            return self.id_of(&format!("{view} cannot decode its checkpoint"));
+        }
         format!("{:08x}", payload_hash(view.as_bytes()) >> 32)
     }
 

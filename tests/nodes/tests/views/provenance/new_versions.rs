@@ -70,6 +70,27 @@ fn an_accepted_loss_is_served_and_does_not_excuse_a_later_one() {
     });
 }
 
+/// [`Accepted`] with a state that cannot read its checkpoint.
+#[derive(Default, Serialize, Deserialize)]
+struct Reshaped(Vec<u64>);
+
+#[projection(name = "total", version = 2, accept = "d8337ab8")]
+impl Reshaped {
+    fn filled(&mut self, _event: &Filled) {
+        self.0.push(1);
+    }
+}
+
+#[test]
+fn the_id_of_a_version_does_not_cover_a_state_that_cannot_read_its_checkpoint() {
+    run(1, async |host| {
+        release::<First>(&host, FORGETTING, |it| it.0).await;
+        release::<Accepted>(&host, &[BeginAgain], |it| it.0).await;
+        let why = refusal::<Reshaped>(&host).await;
+        assert!(why.contains("would lack forgotten events") && !why.contains("d8337ab8"), "{why}");
+    });
+}
+
 #[test]
 fn an_operator_accepts_a_loss_without_a_new_build() {
     if std::env::var_os("CATGA_ACCEPT").is_none() {
