@@ -35,7 +35,7 @@ use self::retries::{AttemptError, MessageRetries, RetryWait};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
 use super::failed_message::FailedMessage;
 use super::intake::{Intake, Interruption};
-use super::mapping::MappedMessage;
+use super::mapping::{HAS_PASSWORD, MappedMessage};
 use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
@@ -162,8 +162,10 @@ impl Intake<'_> {
         let Some(mapped) = self.map(message, &arrival) else {
             return Ok(MessageOutcome::Ignored);
         };
+        // A message that its queue will soon drop becomes a dead letter instead, unless that would store a password.
         if mapped.is_held
             && let Err(why) = &mapped.command
+            && (!arrival.is_nearly_dropped || why.as_str() == HAS_PASSWORD)
         {
             self.hold_until_skipped(work, why).await?;
         }

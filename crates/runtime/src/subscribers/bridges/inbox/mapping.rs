@@ -28,8 +28,9 @@ const NO_BODY: &str = "it has no type and no body, like a tombstone; take it wit
 
 /// The error of a message whose command has a password. Such a message stays at its source, since a dead letter would
 /// store the password with the body.
-const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot keep off the \
-                            disk; the producer of the message must send a hash of the password";
+pub(super) const HAS_PASSWORD: &str = "the command of the next message has a `Password`, which an inbox cannot \
+                                       keep off the disk; the producer of the message must send a hash of the \
+                                       password";
 
 /// The error of a message that stays at its source, until another release reads it or an operator skips it. It is a
 /// type, so that it can be distinguished from the program's own errors inside a [`MapError`].
