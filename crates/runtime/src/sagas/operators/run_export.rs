@@ -63,7 +63,7 @@ pub(crate) fn replay_run(catalog: Catalog, run: &IncidentRun) -> Result<Replay, 
     }
 
     let mut warnings = Vec::new();
-    // Pass no build id (`None`), and discard (`drop`) the findings about fields that may have been renamed.
+    // Pass no build id (`None`).
     let mut replay = |saga: &Instance| check(catalog, saga, None, &mut warnings);
     let mut before_end = Ok(());
     for (index, payload) in run.events.iter().enumerate() {
