@@ -175,7 +175,14 @@ impl Comparison<'_> {
         for variant in written.written() {
             let path = joined(path, &variant.name);
             if let Some(known) = reader.variant(&variant.name) {
-                self.compare(known.node, variant.node, &path);
+                // Without a tag, a unit variant is only a name. Serde reads no content from that, not even `None`.
+                let is_name =
+                    written.tag.is_none() && *self.written.node(variant.node) == Node::Unit;
+                if is_name && matches!(self.reader.node(known.node), Node::Optional(_)) {
+                    self.add(&path, DifferenceKind::TypeChanged, None);
+                } else {
+                    self.compare(known.node, variant.node, &path);
+                }
             } else if !self.retired.contains(&path.as_str()) {
                 let new = reader.written().find(|it| written.variant(&it.name).is_none());
                 self.add(&path, DifferenceKind::VariantGone, new.map(|it| it.name.clone()));

@@ -239,6 +239,15 @@ fn a_variant_is_gone_also_if_other_reads_it() {
 }
 
 #[test]
+fn a_unit_variant_gets_no_optional_content() {
+    wire! {
+        enum State { Open, Closed }
+        enum Reasoned { Open, Closed(Option<String>) }
+    }
+    check::<State, Reasoned>(json!("Closed"), &["TypeChanged Closed"]);
+}
+
+#[test]
 fn an_untagged_enum() {
     wire! {
         struct Lost { cents: u32, extra: Option<u32> }
