@@ -55,6 +55,7 @@ release!(required_in_reply; reply { cents: u64, currency: Option<String>, fills:
 release!(default_in_reply; reply { cents: u64, currency: Option<String>, #[serde(default)] fills: u32 });
 release!(dropped_in_reply; reply { cents: u64 });
 release!(renamed_in_reply; reply { cents: u64, unit: Option<String> });
+release!(renamed_required_in_reply; reply { #[serde(rename = "total")] cents: u64, currency: Option<String> });
 release!(retired_in_reply; reply { cents: u64, unit: Option<String> }; command { retired_reply = ["currency"] });
 release!(past_reply; reply { cents: u64, fills: u32 }; command { version = 2, past_reply = BalanceV1 }; items {
     #[derive(catga::Past, Deserialize)]
@@ -134,6 +135,7 @@ cases! {
     default_in_reply: Runs(1100),
     dropped_in_reply: Runs(1100),
     renamed_in_reply: Refused("add `#[command(retired_reply = [\"currency\"])]`"),
+    renamed_required_in_reply: Refused("to `total`, keep its stored name with `#[serde(rename = \"cents\")]`"),
     retired_in_reply: Runs(1100),
     past_reply: Runs(1100),
     unused_rejection_removed: Runs(1100),

@@ -285,8 +285,8 @@ fn reply_schema(answers: &AnswerTypes, version: u32) -> Option<Schema> {
 fn compare_reply(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal> {
     let Some(schema) = reply_schema(answers, entry.version) else { return Vec::new() };
     let mut differences = schema.differences(&entry.shape);
-    // No caller of this release asks for a field that its reply lacks.
-    differences.retain(|difference| difference.kind != DifferenceKind::FieldGone);
+    // No caller of this release asks for a field that its reply lacks. Beside a new one, it may be renamed.
+    differences.retain(|it| it.kind != DifferenceKind::FieldGone || it.new_name.is_some());
     let is_current = schema.version == answers.reply.version;
     refusals_of(entry, if is_current { Reader::Reply } else { Reader::Past }, differences)
 }
@@ -306,7 +306,7 @@ fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal>
         let is_stored =
             first.is_empty() || entry.variant.as_ref().is_none_or(|variant| variant == first);
         match difference.kind {
-            DifferenceKind::FieldGone => false,
+            DifferenceKind::FieldGone => is_stored && difference.new_name.is_some(),
             // A rejection whose variant is renamed is found by its code.
             DifferenceKind::VariantGone if first == difference.path => {
                 is_stored && has_code != Some(true)
