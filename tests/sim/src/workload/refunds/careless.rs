@@ -6,7 +6,7 @@ use catga::prelude::*;
 use super::{Booked, Reader, WHOLE_CENTS};
 
 /// The line that its refusal must name.
-pub(crate) const REMEDY: &str = r#"alias = "cents""#;
+pub(crate) const REMEDY: &str = r#"rename = "cents""#;
 
 #[derive(Event, Serialize, Deserialize)]
 #[event(name = "refund.granted", stream = Grant, key = ticket, retired = ["memo"])]
