@@ -204,7 +204,7 @@ impl Tracer {
     fn add_guessed(&mut self, fields: &mut Fields<'_>, has_rest: bool) {
         for name in self.names.clone() {
             if fields.position(&name).is_none() {
-                let fallback = Some(name.as_str()).filter(|_| !has_rest);
+                let fallback = (!has_rest).then_some(name.as_str());
                 self.add_optional(fields, &Value::owned_text(&name), fallback);
             }
         }

@@ -47,18 +47,7 @@ impl Events {
             self.link.scope(Box::pin(self.guard())).await?;
         }
 
-        let mut range = self.range()?;
-        if self.is_back && self.before.is_some_and(|before| before.offset_upto() > range.upto) {
-            // The cursor may come from a node that is ahead of this one. Catch up first, because a backward read never
-            // returns to the events that this node lacks now.
-            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
-            range = self.range()?;
-        } else if !self.is_local
-            && self.before.is_none_or(|before| before.offset_upto() > range.upto)
-        {
-            node.before_read().await?;
-            range = self.range()?;
-        }
+        let range = self.current_range().await?;
         let started_at = node.host.now();
         let mut untagged = Vec::new();
         if !self.selection.tags.is_empty() {
@@ -127,6 +116,24 @@ impl Events {
             tokio::task::yield_now().await;
         }
         Ok(EventPage { events, next, has_more: !range.is_passed_by(&scan) })
+    }
+
+    /// The [range](Self::range) of the page, once this node has caught up as far as the read needs.
+    async fn current_range(&self) -> Result<OffsetRange, Fault> {
+        let node = self.context();
+        let mut range = self.range()?;
+        if self.is_back && self.before.is_some_and(|before| before.offset_upto() > range.upto) {
+            // The cursor may come from a node that is ahead of this one. Catch up first, because a backward read never
+            // returns to the events that this node lacks now.
+            Box::pin(node.confirmed_head(node.limits.deadline)).await?;
+            range = self.range()?;
+        } else if !self.is_local
+            && self.before.is_none_or(|before| before.offset_upto() > range.upto)
+        {
+            node.before_read().await?;
+            range = self.range()?;
+        }
+        Ok(range)
     }
 
     /// Checks the cursors, and returns the effects between them that this node has applied.

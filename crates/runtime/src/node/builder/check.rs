@@ -64,8 +64,8 @@ impl Builder {
     /// Constructs the services, and returns the types with which the program reads its events.
     #[doc(hidden)]
     pub fn history_types(self) -> HistoryTypes {
-        let mut assembly = Assembly::default();
-        assembly.person_ids_are_global = self.options.person_ids_are_global;
+        let person_ids_are_global = self.options.person_ids_are_global;
+        let mut assembly = Assembly { person_ids_are_global, ..Assembly::default() };
         for step in self.steps.into_iter().chain(self.options.late_steps) {
             step(&mut assembly);
         }

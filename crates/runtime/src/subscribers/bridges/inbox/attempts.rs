@@ -134,6 +134,14 @@ impl<'a> Arrival<'a> {
         }
     }
 
+    /// Why the `mapped` message must stay at its source, if it must. One that its queue will soon drop becomes a dead
+    /// letter instead, unless that would store a password.
+    fn reason_to_hold<'m>(&self, mapped: &'m MappedMessage) -> Option<&'m String> {
+        let why = mapped.command.as_ref().err()?;
+        let may_stay = !self.is_nearly_dropped || why == HAS_PASSWORD;
+        (mapped.is_held && may_stay).then_some(why)
+    }
+
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
     /// crashing the process.
     fn supervised_item(&self, stage: &'static str, message: &BrokerMessage) -> impl Hash {
@@ -162,11 +170,7 @@ impl Intake<'_> {
         let Some(mapped) = self.map(message, &arrival) else {
             return Ok(MessageOutcome::Ignored);
         };
-        // A message that its queue will soon drop becomes a dead letter instead, unless that would store a password.
-        if mapped.is_held
-            && let Err(why) = &mapped.command
-            && (!arrival.is_nearly_dropped || why.as_str() == HAS_PASSWORD)
-        {
+        if let Some(why) = arrival.reason_to_hold(&mapped) {
             self.hold_until_skipped(work, why).await?;
         }
 

@@ -169,7 +169,7 @@ impl MessageKey {
         let hash = body_hash(&message.body, ListOrder::Ignored);
         let earlier =
             Self { key, payload_hash: hash, content_hash: hash, split_digest: hash, digest: hash };
-        earlier.is_recorded(journal).await
+        earlier.find_in(journal).await
     }
 
     /// True if the inbox has recorded this message, as a command or as a dead letter, while it was called `name`.
@@ -180,10 +180,10 @@ impl MessageKey {
     ) -> Result<bool, Fault> {
         let mut other = self.clone();
         other.key.scope = Inbox::stream_of(name).to_string();
-        other.is_recorded(journal).await
+        other.find_in(journal).await
     }
 
-    async fn is_recorded(mut self, journal: &dyn Journal) -> Result<bool, Fault> {
+    async fn find_in(mut self, journal: &dyn Journal) -> Result<bool, Fault> {
         let mut seen = self.look_up(journal).await?;
         if matches!(seen, Seen::WithOtherContent) {
             // The first lookup has changed the key to that of the message's dead letter. Look that up too.
