@@ -136,10 +136,10 @@ impl<'a> Arrival<'a> {
 
     /// Why the `mapped` message must stay at its source, if it must. One that its queue will soon drop becomes a dead
     /// letter instead, unless that would store a password.
-    fn reason_to_hold<'m>(&self, mapped: &'m MappedMessage) -> Option<&'m String> {
+    fn reason_to_hold<'m>(&self, mapped: &'m MappedMessage) -> Option<&'m str> {
         let why = mapped.command.as_ref().err()?;
         let may_stay = !self.is_nearly_dropped || why == HAS_PASSWORD;
-        (mapped.is_held && may_stay).then_some(why)
+        (mapped.is_held && may_stay).then_some(why.as_str())
     }
 
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
