@@ -161,8 +161,8 @@ impl Inbox {
     /// such as Spring's `__TypeId__`, needs [`map`](Self::map).
     ///
     /// A message with a value in a field that `C` lacks waits for a release that has the field, unless the inbox
-    /// [ignores such fields](Self::ignore_unknown_fields). If `C` has a past schema, a message without a version becomes
-    /// a dead letter, unless the inbox [assumes one](Self::assume_version).
+    /// [ignores such fields](Self::ignore_unknown_fields). A message of a higher version waits too. If `C` has a past
+    /// schema, a message without a version becomes a dead letter, unless the inbox [assumes one](Self::assume_version).
     ///
     /// For a row of the program's own database, a past version is upcast. That fails if the command uses MessagePack,
     /// the default, and the past version has a `Uuid` or a map with numbers as keys. Decode such rows with `map` and

@@ -96,6 +96,23 @@ fn message_with_an_unknown_field_waits_until_the_inbox_ignores_it() {
 }
 
 #[test]
+fn message_of_a_higher_version_waits_and_is_not_overtaken() {
+    catga_testkit::run(4, async |host| {
+        let cents = Cents::default();
+        let queue = MemoryBroker::new().queue("in");
+        queue.push(in_version(3, "1", &json!({ "amount": 5 })));
+        queue.push(in_version(2, "2", &json!({ "amount": 6 })));
+        let node = run(&host, payments(&cents, Inbox::new(IN, queue).command::<Charge>())).await;
+        wait_until(&node, "it names the version", async || is_degraded_by(&node, "version 3")).await;
+        assert_eq!(node.dead_letters(IN).await.expect("listed").len(), 0);
+        assert_eq!(*cents.lock(), [0; 0]);
+
+        assert!(node.skip_event(IN));
+        wait_until(&node, "the next has run", async || *cents.lock() == [6]).await;
+    });
+}
+
+#[test]
 fn skipped_message_with_an_unknown_field_becomes_a_dead_letter() {
     catga_testkit::run(3, async |host| {
         let queue = MemoryBroker::new().queue("in");

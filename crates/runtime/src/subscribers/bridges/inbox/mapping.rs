@@ -197,19 +197,23 @@ impl Inbox {
     }
 
     /// The version in which `message` has the `command`, whose version in this release is `current`. `has_past` tells
-    /// whether the command has a past schema.
+    /// whether the command has a past schema. A message of a higher version is [`Held`].
     fn version_of(
         &self,
         message: &BrokerMessage,
         command: &str,
         current: u32,
         has_past: fn() -> bool,
-    ) -> Result<u32, String> {
+    ) -> Result<u32, MapError> {
         if let Some(named) = message.attribute(CommandRow::VERSION) {
-            let known = named.parse().ok().filter(|version| *version <= current);
-            return known.ok_or_else(|| {
-                format!("its version is unknown: this release supports versions up to {current}")
-            });
+            let supported = || format!("this release supports versions up to {current}");
+            return match named.parse::<u32>() {
+                Ok(version) if version <= current => Ok(version),
+                Ok(version) => {
+                    Err(Held(format!("`{command}` has version {version}, and {}", supported())).into())
+                }
+                Err(_) => Err(format!("its version is unknown: {}", supported()).into()),
+            };
         }
         if let Some(assumed) = self.assumed_versions.get(command) {
             return Ok(*assumed);
@@ -226,7 +230,8 @@ impl Inbox {
         Err(format!(
             "it has no version, and the command has past versions; {source}, or add `.assume_version::<C>(VERSION)` to \
              the inbox and retry this dead letter"
-        ))
+        )
+        .into())
     }
 
     /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.
