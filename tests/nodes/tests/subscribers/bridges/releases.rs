@@ -103,7 +103,8 @@ fn message_of_a_higher_version_waits_and_is_not_overtaken() {
         queue.push(in_version(3, "1", &json!({ "amount": 5 })));
         queue.push(in_version(2, "2", &json!({ "amount": 6 })));
         let node = run(&host, payments(&cents, Inbox::new(IN, queue).command::<Charge>())).await;
-        wait_until(&node, "it names the version", async || is_degraded_by(&node, "version 3")).await;
+        wait_until(&node, "it names the version", async || is_degraded_by(&node, "version 3"))
+            .await;
         assert_eq!(node.dead_letters(IN).await.expect("listed").len(), 0);
         assert_eq!(*cents.lock(), [0; 0]);
 

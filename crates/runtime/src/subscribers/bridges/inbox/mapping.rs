@@ -210,7 +210,8 @@ impl Inbox {
             return match named.parse::<u32>() {
                 Ok(version) if version <= current => Ok(version),
                 Ok(version) => {
-                    Err(Held(format!("`{command}` has version {version}, and {}", supported())).into())
+                    Err(Held(format!("`{command}` has version {version}, and {}", supported()))
+                        .into())
                 }
                 Err(_) => Err(format!("its version is unknown: {}", supported()).into()),
             };
