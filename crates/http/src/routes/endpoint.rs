@@ -7,6 +7,7 @@
 mod exchange;
 mod live;
 mod reading;
+mod refused_retry;
 mod saga;
 mod stream_check;
 
@@ -280,7 +281,10 @@ impl Endpoint {
         let invalid = std::mem::take(&mut headers.invalid);
         let mut exchange = self.exchanges.begin();
         let path = self.path_of(parts).await;
-        self.read(exchange.draft(), parts, path.as_ref(), &body, &admitted, invalid)?;
+        let read = self.read(exchange.draft(), parts, path.as_ref(), &body, &admitted, invalid);
+        if let Err(error) = read {
+            return Err(Box::pin(self.with_earlier_run(error, headers)).await);
+        }
         headers.set_key_retention(self.key_retention);
         if let Some(keys) = keys {
             let sent = self.hash_request(exchange.draft(), parts, path.as_ref(), &body);
@@ -288,6 +292,7 @@ impl Endpoint {
         }
         let replied = exchange.call(node, headers).await;
         *report = replied.report;
+        let has_report = report.is_some();
         let is_running = saga::fault_code(&replied.answer) == Some(FaultCode::SagaRunning);
         if let (Some(route), Some(report)) = (&self.saga, report)
             && is_running
@@ -299,6 +304,12 @@ impl Endpoint {
             Ok(()) => self.respond(&*exchange, parts).await,
             Err(Failure::Domain(error)) if headers.is_conditional && exchange.is_changed() => {
                 Err(PreconditionFailed(error.text).into())
+            }
+            // A layer validates the command before the node looks for its key.
+            Err(Failure::Fault(fault))
+                if !has_report && fault.code() == FaultCode::InvalidMessage =>
+            {
+                Err(Box::pin(self.with_earlier_run(CallError::Fault(fault), headers)).await)
             }
             Err(failure) => Err(failure.into()),
         }

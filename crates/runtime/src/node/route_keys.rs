@@ -12,7 +12,7 @@
 //! 2. the one that the command has taken over at another route, so that renaming a path changes no key; or else
 //! 3. its own.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -79,6 +79,36 @@ impl RouteKeys {
             context.request.digest = request_digest(self.route.command, form, hash);
         }
         self.route.admit(&self.node.0, context).await
+    }
+
+    /// True if a command of this route, in any release, has run with the key in `context`. It writes nothing.
+    ///
+    /// # Errors
+    /// When the journal is not available.
+    pub async fn has_run(&self, context: &Context) -> Result<bool, Fault> {
+        let node = &self.node.0.context;
+        let journal = &*node.journal;
+        // A follower may not have the first attempt yet.
+        node.confirmed_head(context.deadline.unwrap_or(node.limits.deadline)).await?;
+
+        let Route { hash, command: own, .. } = *self.route;
+        let mut commands = BTreeSet::from([Arc::<str>::from(own)]);
+        // Only a `Journal` with a clock can read ranges of records.
+        if journal.time_ms().is_some() {
+            for record in read_records(journal).await? {
+                if record.route == hash || *record.command == *own {
+                    commands.extend([record.command, record.scope]);
+                }
+            }
+        }
+        for command in &commands {
+            if has_key(journal, command, context).await?
+                || has_saga(journal, command, context).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

@@ -234,6 +234,26 @@ async fn a_retry_after_a_rollback_is_never_told_that_it_has_not_run() {
     assert_eq!(mismatch(node.send(first::book([1, 2])).key("defaulted").await), Outcome::Unknown);
 }
 
+#[tokio::test]
+async fn an_invalid_retry_is_not_told_that_it_has_not_run() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let requests = [
+        ("/bikes/7", r#"{"note":"urgent"}"#),
+        ("/fetches", r#"{"note":"urgent","street":"Long Lane"}"#),
+    ];
+    let node = start(dir.path(), optional::builder()).await;
+    for (path, body) in requests {
+        assert_eq!(optional::post_json(&node, path, "used", body).await, "optional");
+    }
+    node.shutdown().await;
+
+    let node = start(dir.path(), first::builder()).await;
+    for (path, body) in requests {
+        assert_eq!(first::post_json(&node, path, "used", body).await, "invalid-message unknown");
+        assert_eq!(first::post_json(&node, path, "new", body).await, "invalid-message not-executed");
+    }
+}
+
 #[test]
 fn a_retry_is_recognized_at_each_node_of_a_rollout() {
     catga_testkit::run(1, async |host| {
