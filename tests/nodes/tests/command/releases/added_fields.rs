@@ -250,7 +250,10 @@ async fn an_invalid_retry_is_not_told_that_it_has_not_run() {
     let node = start(dir.path(), first::builder()).await;
     for (path, body) in requests {
         assert_eq!(first::post_json(&node, path, "used", body).await, "invalid-message unknown");
-        assert_eq!(first::post_json(&node, path, "new", body).await, "invalid-message not-executed");
+        assert_eq!(
+            first::post_json(&node, path, "new", body).await,
+            "invalid-message not-executed"
+        );
     }
 }
 
