@@ -22,8 +22,9 @@ use crate::base::context::NodeContext;
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
-/// Its value has two bytes: the number of parts of the indexed values, and a zero. A stored record may also have a 1 as
-/// its second byte, which is ignored, or an empty value.
+/// Its value has the number of parts of the indexed values, a zero, and the eight bytes of the id of the build that has
+/// written it, if that is known. A stored record may also have a 1 as its second byte, which is ignored, or an empty
+/// value.
 const PREFIX: &str = "catga.index/";
 
 /// The key of a record that orders all changes to the list of indexes. An effect that records an index also rewrites
@@ -93,6 +94,8 @@ pub(crate) struct Indexes {
     /// The indexes that have a record and have passed [`admit`](Self::admit). They cannot fail that check later, so
     /// further uses skip it.
     admitted: Mutex<Vec<IndexName>>,
+    /// The indexes that this node has used, with or without a record.
+    used: Mutex<BTreeSet<Index>>,
 }
 
 impl Indexes {
@@ -108,6 +111,7 @@ impl Indexes {
             declared: declared.iter().copied().map(Index::from).collect(),
             recorded: Mutex::default(),
             admitted: Mutex::default(),
+            used: Mutex::default(),
         };
 
         indexes.read_records().await?;
@@ -148,6 +152,7 @@ impl Indexes {
         }
 
         self.check_declarations(&index).map_err(|refusal| Fault::internal(refusal.to_string()))?;
+        self.used.lock().insert(index.clone());
 
         let record_value = self.recorded.lock().get(&index).cloned().unwrap_or_default();
         let Some(&recorded_parts) = record_value.first() else {
@@ -166,15 +171,33 @@ impl Indexes {
 
     /// The records that an effect writes when it is the first to use `indexes`.
     #[cold]
-    pub(crate) fn records_for(indexes: &[IndexName]) -> Vec<RecordWrite> {
+    pub(crate) fn records_for(&self, indexes: &[IndexName]) -> Vec<RecordWrite> {
+        let build = self.build_bytes();
         let index_records = indexes.iter().map(|name| {
             let key = Index::from(*name).key();
             let parts = name.parts().unwrap_or_default();
-            RecordWrite { key, value: Some(Bytes::from(vec![parts, 0])) }
+            let mut value = vec![parts, 0];
+            value.extend(build.into_iter().flatten());
+            RecordWrite { key, value: Some(Bytes::from(value)) }
         });
         let last_change =
             RecordWrite { key: StreamName::from_stored(LAST_CHANGE), value: Some(Bytes::new()) };
         index_records.chain([last_change]).collect()
+    }
+
+    /// The id of this build, as a record has it.
+    fn build_bytes(&self) -> Option<[u8; 8]> {
+        self.node.host.build_id().map(u64::to_le_bytes)
+    }
+
+    /// True if this release has the recorded `index`, whose record has `value`. A program that declares no index shows
+    /// that by using it: on this node, or in the effect that has written the record.
+    fn is_in_release(&self, index: &Index, value: &[u8]) -> bool {
+        if !self.declared.is_empty() {
+            return self.declared.contains(index);
+        }
+        self.used.lock().contains(index)
+            || self.build_bytes().is_some_and(|build| value.get(2..) == Some(build.as_slice()))
     }
 
     /// The declared indexes whose first use would be refused.
@@ -184,8 +207,9 @@ impl Indexes {
 
     /// Refuses an index that has no record yet and may be the result of a rename.
     ///
-    /// It may be one if the journal has the record of an undeclared index of the same sort: both are unique, or both
-    /// are blind. It may also be one if the program declares only other indexes, such as the former name.
+    /// It may be one if the journal has an index of the same sort that this release [may lack](Self::is_in_release):
+    /// both are unique, or both are blind. It may also be one if the program declares only other indexes, such as the
+    /// former name.
     fn check_declarations(&self, index: &Index) -> Result<(), Refusal> {
         let recorded = self.recorded.lock();
         if recorded.contains_key(index) {
@@ -199,8 +223,8 @@ impl Indexes {
             });
         }
 
-        let mut undeclared = recorded.keys().filter(|other| !self.declared.contains(other));
-        let Some(former) = undeclared.find(|other| other.is_unique() == index.is_unique()) else {
+        let mut same_sort = recorded.iter().filter(|(other, _)| other.is_unique() == index.is_unique());
+        let Some((former, _)) = same_sort.find(|(other, value)| !self.is_in_release(other, value)) else {
             return Ok(());
         };
         Err(Refusal {

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 
 const EMAILS: Unique = Unique::new("user/e-mail");
 const RENAMED: Unique = Unique::new("member/e-mail");
+const NAMES: Unique = Unique::new("user/name");
 const HASHES: BlindIndex = BlindIndex::new("user/e-mail").digits(16);
 const PAIR: (&str, &str) = ("north", "ann@example.com");
 
@@ -53,6 +54,20 @@ impl Imports {
     #[subscriber(name = "imports", each = "cluster", from = "start")]
     async fn imported(&self, _event: &Imported, tx: &mut Tx) -> Result<(), Fault> {
         HASHES.hash(tx, "ann@example.com").await.map(drop)
+    }
+}
+
+/// Claims one and the same name for this user.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "user.claim-name", error = Taken)]
+struct ClaimName(u64);
+
+struct Names;
+
+#[service]
+impl Names {
+    async fn claim(&self, ClaimName(user): ClaimName, tx: &mut Tx) -> Answer<(), Taken> {
+        NAMES.claim(tx, &("ann", "lee"), &user, Taken).await
     }
 }
 
@@ -160,17 +175,44 @@ async fn a_module_declares_its_own_indexes() {
     assert_eq!(node.health().findings, []);
 }
 
-#[tokio::test]
-async fn a_program_without_declarations_works_and_cannot_rename_an_index() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let node = start(undeclared(EMAILS, HASHES), dir.path()).await;
-    assert_eq!(node.send(Register(1)).await, Ok(()));
-    assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
-    assert_eq!(node.health().findings, []);
-    node.shutdown().await;
+#[test]
+fn a_program_without_declarations_works_and_cannot_rename_an_index() {
+    run(1, async |host| {
+        let start = async |builder: Builder, build| {
+            host.set_build_id(build);
+            builder.host(host.clone()).data_dir("/data").start().await.expect("it starts")
+        };
+        let node = start(undeclared(EMAILS, HASHES), 1).await;
+        assert_eq!(node.send(Register(1)).await, Ok(()));
+        assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
+        assert_eq!(node.health().findings, []);
+        node.shutdown().await;
 
-    let node = start(undeclared(RENAMED, HASHES), dir.path()).await;
-    assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
+        let node = start(undeclared(RENAMED, HASHES), 2).await;
+        assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
+    });
+}
+
+#[test]
+fn a_program_without_declarations_may_have_two_unique_indexes() {
+    // A host with the build 0 knows no id.
+    for (build, is_restarted) in [(0, false), (1, false), (1, true)] {
+        run(1, async move |host| {
+            host.set_build_id(build);
+            let start = async || {
+                let builder = undeclared(EMAILS, HASHES).service(|_| Names).host(host.clone());
+                builder.data_dir("/data").start().await.expect("it starts")
+            };
+            let mut node = start().await;
+            assert_eq!(node.send(Register(1)).await, Ok(()));
+            if is_restarted {
+                node.shutdown().await;
+                node = start().await;
+            }
+            assert_eq!(node.send(ClaimName(1)).await, Ok(()));
+            assert_eq!(node.send(ClaimName(2)).await, Err(Taken.into()));
+        });
+    }
 }
 
 #[tokio::test]
