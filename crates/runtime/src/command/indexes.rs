@@ -223,8 +223,10 @@ impl Indexes {
             });
         }
 
-        let mut same_sort = recorded.iter().filter(|(other, _)| other.is_unique() == index.is_unique());
-        let Some((former, _)) = same_sort.find(|(other, value)| !self.is_in_release(other, value)) else {
+        let mut same_sort =
+            recorded.iter().filter(|(other, _)| other.is_unique() == index.is_unique());
+        let Some((former, _)) = same_sort.find(|(other, value)| !self.is_in_release(other, value))
+        else {
             return Ok(());
         };
         Err(Refusal {
