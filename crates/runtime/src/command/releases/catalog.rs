@@ -11,12 +11,14 @@
 //! 4. [`recording`] adds the entries to the effects that need them, and [`adoption`] records the release.
 //! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
 //! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
+//! 7. [`former_rule`] refuses a release that would skip events which it has read before the journal had a catalog.
 
 mod added_tags;
 mod adoption;
 mod comparison;
 mod declarations;
 mod differences;
+mod former_rule;
 mod moves;
 mod reading;
 mod recording;
@@ -64,6 +66,8 @@ pub(crate) struct JournalCatalog {
     handled: AtomicU64,
     /// The copy has the entries of all effects up to this offset.
     complete_upto: AtomicU64,
+    /// [`former_rule`] has found nothing up to this offset.
+    searched_upto: AtomicU64,
     /// The types of events and answers whose entries are recorded or pending.
     written: Seen,
     /// These two mirror lists of `state`, so that a command takes no lock while they are empty.
@@ -111,6 +115,7 @@ impl JournalCatalog {
             notified: AtomicU64::new(0),
             handled: AtomicU64::new(0),
             complete_upto: AtomicU64::new(0),
+            searched_upto: AtomicU64::new(0),
             written: Seen::default(),
             has_pending: AtomicBool::new(false),
             has_misfits: AtomicBool::new(false),
@@ -121,7 +126,11 @@ impl JournalCatalog {
     /// Why this release must not start on the journal, as far as this node has applied it.
     pub(crate) async fn start_faults(&self) -> Result<Vec<StartFault>, Fault> {
         let stored = self.current().await?;
-        Ok(self.declarations.refusals(&stored).into_iter().map(Refusal::into_start_fault).collect())
+        let mut refusals = self.declarations.refusals(&stored);
+        if self.is_supported && stored.releases.is_empty() {
+            refusals.extend(self.refusals_by_former_rule().await?);
+        }
+        Ok(refusals.into_iter().map(Refusal::into_start_fault).collect())
     }
 
     /// True if the journal has a catalog, and this release has never run on it.

@@ -364,3 +364,45 @@ async fn a_journal_without_a_catalog_adopts_the_types_that_have_data() {
     let error = error.to_string();
     assert!(error.contains("`bell.rung`") && !error.contains("`bell.cast`"), "{error}");
 }
+
+/// Has moved the event `bell.rung` to another aggregate, with a higher version.
+macro_rules! chimes {
+    ($name:ident $($options:tt)*) => {
+        mod $name {
+            use catga::prelude::*;
+
+            #[derive(Event, Serialize, Deserialize)]
+            #[event(name = "bell.rung", version = 2, stream = Chime, key = number $($options)*)]
+            struct Rung {
+                number: u64,
+            }
+
+            #[derive(Clone, Default)]
+            struct Chime;
+
+            #[aggregate(name = "chime")]
+            impl Chime {
+                fn rung(&mut self, _event: &Rung) {}
+            }
+
+            pub(super) fn builder() -> catga::Builder {
+                Catga::builder().name("bells").types_of_module(module_path!()).aggregate::<Chime>()
+            }
+        }
+    };
+}
+
+chimes!(without_past_stream);
+chimes!(with_past_stream, past_stream = "bell");
+
+#[tokio::test]
+async fn a_journal_without_a_catalog_refuses_a_release_that_would_skip_moved_events() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let golden =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/renamed-subscribers");
+    catga_tests::copy_dir(&golden, dir.path());
+    let start = |builder: Builder| builder.data_dir(dir.path()).start();
+    let error = start(without_past_stream::builder()).await.map(drop).expect_err("refused");
+    assert!(error.to_string().contains("add `past_stream = \"bell\"`"), "{error}");
+    start(with_past_stream::builder()).await.expect("it starts").shutdown().await;
+}

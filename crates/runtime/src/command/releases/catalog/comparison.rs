@@ -221,8 +221,13 @@ fn missed_past(event: &EventShape, entry: &StoredEntry, stored: &StoredCatalog) 
     let is_missed = event.name != name
         && has_name(event, entry)
         && !stored.events().any(|other| other.name == *name && reads(event, other));
-    is_missed.then(|| Refusal {
-        name: name.clone(),
+    is_missed.then(|| skipped_past(event, own, name, category))
+}
+
+/// Refuses the type `event` of the aggregate `own`, which would skip the events `name` in the streams of `category`.
+pub(super) fn skipped_past(event: &EventShape, own: &str, name: &str, category: &str) -> Refusal {
+    Refusal {
+        name: name.to_owned(),
         problem: format!(
             "`{}` has `{name}` as a past schema, and would skip the stored events of that name in `{category}`",
             event.name
@@ -230,7 +235,7 @@ fn missed_past(event: &EventShape, entry: &StoredEntry, stored: &StoredCatalog) 
         remedy: format!(
             "add `past_stream = \"{category}\"` to the event. If those are other events, add `past_stream = \"{own}\"`"
         ),
-    })
+    }
 }
 
 /// Refuses a type that gives the events of `entry` other streams of the same aggregate.
