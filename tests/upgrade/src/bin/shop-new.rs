@@ -48,7 +48,14 @@ struct NoteOrder {
 }
 
 #[derive(Command, Serialize, Deserialize, ToSchema)]
-#[command(name = "order.hold", version = 2, past = HoldOrderV1, reply = Order, error = OrderError)]
+#[command(
+    name = "order.hold",
+    version = 2,
+    past = HoldOrderV1,
+    reply = Order,
+    error = OrderError,
+    retired_error = ["order.not-found"]
+)]
 struct HoldOrder {
     pieces: u32,
     behind: Option<OrderId>,

@@ -23,6 +23,7 @@ enum Declined {
     #[error("nothing to pay")]
     Nothing,
     #[error("the limit is {0}")]
+    #[rejection(code = "limit")]
     Limit(u64),
 }
 
@@ -297,5 +298,47 @@ fn answer_of_the_same_version_is_read_although_a_past_schema_decodes_its_command
         unversioned::pay_under_keys(&leader).await;
         extended::pay_under_keys(&newer).await;
         assert_eq!(payments(&leader).await, 1);
+    });
+}
+
+/// Defines a release of a command that is always rejected with a field.
+macro_rules! limits {
+    ($name:ident $($options:tt)*) => {
+        mod $name {
+            use super::*;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "limit.raise", error = Declined $($options)*)]
+            pub(super) struct Raise {}
+
+            pub(super) struct Limits;
+
+            #[service]
+            impl Limits {
+                async fn raise(&self, _cmd: Raise, _tx: &mut Tx) -> Answer<(), Declined> {
+                    Err(Declined::Limit(900).into())
+                }
+            }
+        }
+    };
+}
+
+limits!(limited, version = 2);
+limits!(raised, version = 3);
+limits!(retired, version = 3, retired_error = ["limit"]);
+
+#[test]
+fn a_version_that_cannot_read_a_stored_rejection_is_refused_until_it_is_retired() {
+    catga_testkit::run(6, async |host| {
+        let builder = || Catga::builder().host(host.clone()).data_dir("/data");
+        let node = builder().service(|_| limited::Limits).start().await.expect("it starts");
+        let rejected = node.send(limited::Raise {}).key("k").await;
+        assert_eq!(rejected, Err(Failure::Domain(Declined::Limit(900))));
+        node.shutdown().await;
+
+        let started = builder().service(|_| raised::Limits).start().await;
+        let why = started.map(drop).expect_err("refused").to_string();
+        assert!(why.contains("`#[command(retired_error = [\"limit\"])]`"), "{why}");
+        builder().service(|_| retired::Limits).start().await.expect("it starts").shutdown().await;
     });
 }

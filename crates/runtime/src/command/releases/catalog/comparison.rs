@@ -297,11 +297,6 @@ fn compare_reply(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal> {
 }
 
 fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal> {
-    // A rejection with fields is not read across versions.
-    if answers.has_past && entry.version != answers.rejection.version {
-        return Vec::new();
-    }
-
     let has_code = answers
         .codes
         .map(|codes| codes.iter().any(|(code, _)| Some(*code) == entry.code.as_deref()));
@@ -319,5 +314,30 @@ fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal>
             _ => is_stored,
         }
     });
-    refusals_of(entry, Reader::Rejection, differences)
+    let mut refusals = refusals_of(entry, Reader::Rejection, differences);
+    refusals.extend(lost_rejection(entry, answers));
+    refusals
+}
+
+/// Refuses a higher version of a command, whose retries could not get the rejections of `entry`. A rejection has no
+/// past schema, so one with fields is not read across versions.
+fn lost_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Option<Refusal> {
+    let StoredEntry { name, version, .. } = entry;
+    let code = entry.code.as_deref()?;
+    // An answer of version 1 is stored without it, and counts as current while the command has no past schema.
+    let is_lost = entry.has_fields
+        && *version < answers.rejection.version
+        && (answers.has_past || *version > 1)
+        && !answers.rejection.retired.contains(&code);
+    is_lost.then(|| Refusal {
+        name: name.clone(),
+        problem: format!(
+            "the stored rejections `{code}` of `{name}` version {version} have fields, so a retry of such a command \
+             would get `unreadable` from another version"
+        ),
+        remedy: format!(
+            "keep the version, and give the changed command another name. If those retries may fail, add \
+             `#[command(retired_error = [\"{code}\"])]`"
+        ),
+    })
 }

@@ -72,6 +72,8 @@ pub(crate) struct AnswerTypes {
     pub(super) codes: Option<&'static [(&'static str, RejectionKind)]>,
     /// The name of the variant in the payload of an enum.
     pub(super) variant_of: fn(&[u8]) -> Option<String>,
+    /// True if the payload of a rejection has fields.
+    pub(super) has_fields: fn(&[u8]) -> bool,
 }
 
 impl AnswerTypes {
@@ -84,8 +86,13 @@ impl AnswerTypes {
             rejection: Schema::of_rejection::<M>(),
             codes: M::Error::REJECTIONS,
             variant_of: variant_of::<M::Format>,
+            has_fields: has_fields::<M::Format>,
         }
     }
+}
+
+fn has_fields<F: Format>(payload: &[u8]) -> bool {
+    F::decode::<String>(payload).is_err() && F::decode::<()>(payload).is_err()
 }
 
 fn variant_of<F: Format>(payload: &[u8]) -> Option<String> {

@@ -106,6 +106,7 @@ impl JournalCatalog {
         if let Some(answers) = self.declarations.answers.get(command) {
             let mut entry = StoredEntry::new(EntryKind::Rejection, &answers.rejection);
             entry.code = Some(code.to_owned());
+            entry.has_fields = (answers.has_fields)(payload);
             if entry.shape.fields().is_empty() {
                 entry.variant = (answers.variant_of)(payload);
             }

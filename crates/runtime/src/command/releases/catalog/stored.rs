@@ -83,6 +83,9 @@ pub struct StoredEntry {
     /// The variant of a rejection, if that is known.
     #[serde(default)]
     pub variant: Option<String>,
+    /// True for a rejection that is more than a bare variant.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_fields: bool,
     /// The fields and variants.
     pub shape: Shape,
 }
@@ -221,6 +224,7 @@ impl StoredEntry {
             is_folded: false,
             code: None,
             variant: None,
+            has_fields: false,
             shape: schema.shape(),
         }
     }
