@@ -83,12 +83,17 @@ fn decode(shape: &EventShape, event: &RecordedEvent) -> Result<(), String> {
 
 /// Fails if the type would drop a value of the event.
 fn check_whole(shape: &EventShape, event: &RecordedEvent) -> Result<(), String> {
-    let schema = shape.schema_for(&event.name, event.schema);
-    let Some(path) = schema.and_then(|schema| schema.unread(&event.payload)) else { return Ok(()) };
+    let Some(schema) = shape.schema_for(&event.name, event.schema) else { return Ok(()) };
+    let Some(path) = schema.unread(&event.payload) else { return Ok(()) };
+    let place = if schema.name == shape.name && schema.version == shape.version {
+        "its event".to_owned()
+    } else {
+        format!("its `#[past(name = \"{}\", version = {})]`", schema.name, schema.version)
+    };
     let stored_name = path.rsplit('.').next().unwrap_or(&path);
     Err(format!(
         "its type would drop the value of `{path}`; if it is renamed, keep its stored name with \
-         `#[serde(rename = \"{stored_name}\")]`. If it is removed, add `retired = [\"{path}\"]` to its event"
+         `#[serde(rename = \"{stored_name}\")]`. If it is removed, add `retired = [\"{path}\"]` to {place}"
     ))
 }
 

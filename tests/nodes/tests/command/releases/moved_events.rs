@@ -33,6 +33,37 @@ release!(rekeyed, "book", text, key = text);
 release!(both_keys, "book", text, key = text, past_stream = "book");
 release!(reworded, "book", words, key = book);
 
+/// Its past schema lacks the text.
+mod upcast {
+    use catga::prelude::*;
+
+    #[derive(Event, Serialize, Deserialize)]
+    #[event(name = "jotted", stream = Book, key = book, past = NotedV1)]
+    pub(super) struct Jotted {
+        book: String,
+    }
+
+    #[derive(catga::Past, Deserialize)]
+    #[past(name = "noted", version = 1)]
+    pub(super) struct NotedV1 {
+        book: String,
+    }
+
+    impl From<NotedV1> for Jotted {
+        fn from(past: NotedV1) -> Self {
+            Self { book: past.book }
+        }
+    }
+
+    #[derive(Clone, Default)]
+    pub(super) struct Book;
+
+    #[aggregate(name = "book")]
+    impl Book {
+        fn jotted(&mut self, _event: &Jotted) {}
+    }
+}
+
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "load")]
 struct Load(String, String);
@@ -48,6 +79,7 @@ impl Loading {
             "rekeyed" => _ = tx.load::<rekeyed::Book>(&cmd.1).await?,
             "both keys" => _ = tx.load::<both_keys::Book>(&cmd.1).await?,
             "reworded" => _ = tx.load::<reworded::Book>(&cmd.1).await?,
+            "upcast" => _ = tx.load::<upcast::Book>(&cmd.1).await?,
             _ => {
                 let mut book = tx.load::<Book>(&cmd.1).await?.expect("it exists");
                 book.end(Noted { book: cmd.1, text: String::new() });
@@ -126,6 +158,10 @@ fn a_load_drops_no_value() {
     after_release(waiting!(Noted, "a"), async |app| {
         let why = load(app, "reworded", "b").await.expect_err("it would drop the text");
         assert!(why.contains("has a value in `text`"), "{why}");
+    });
+    after_release(waiting!(Noted, "a"), async |app| {
+        let why = load(app, "upcast", "b").await.expect_err("it would drop the text");
+        assert!(why.contains("to its `#[past(name = \"noted\", version = 1)]`"), "{why}");
     });
 }
 

@@ -164,9 +164,14 @@ fn dropped_value(reader: &EventShape, event: &RecordedEvent) -> Option<Fault> {
         return None;
     }
     let path = schema.unread(&event.payload)?;
+    let place = if schema.name == reader.name && schema.version == reader.version {
+        "that type".to_owned()
+    } else {
+        format!("its `#[past(name = \"{}\", version = {})]`", schema.name, schema.version)
+    };
     let message = format!(
         "the event `{}` at position {} has a value in `{path}`, which `{}` would drop; run the release that has \
-         recorded it, or if the value is not needed, add `retired = [\"{path}\"]` to that type",
+         recorded it, or if the value is not needed, add `retired = [\"{path}\"]` to {place}",
         event.name, event.meta.position, reader.identity.rust_name
     );
     Some(Fault::new(FaultCode::UpgradePending, message))
