@@ -6,7 +6,7 @@ use std::sync::Arc;
 use catga_core::{
     Aggregate, Durable, Event, EventShape, Handle, LinkedAggregate, Plain, Projection,
     RecordedEvent, Registrar, Request, Service, Stream, StreamName, Subscriber, TableProjection,
-    linked_aggregates, linked_events,
+    key_text, linked_aggregates, linked_events,
 };
 use catga_runtime::HistoryTypes;
 
@@ -206,7 +206,9 @@ impl EventReaders {
         }
         Err(format!(
             "no type reads this event, and its stream has no aggregate; if it was renamed, declare a past schema with \
-             this name, and otherwise add `.retired_event(\"{}\")` to the builder",
+             this name. If its aggregate was removed, add `.retired_aggregate(\"{}\")` to the builder, and otherwise \
+             `.retired_event(\"{}\")`",
+            key_text(category),
             event.name
         ))
     }
