@@ -38,8 +38,8 @@ mod upcast {
     use catga::prelude::*;
 
     #[derive(Event, Serialize, Deserialize)]
-    #[event(name = "jotted", stream = Book, key = book, past = NotedV1)]
-    pub(super) struct Jotted {
+    #[event(name = "noted", version = 2, stream = Book, key = book, past = NotedV1)]
+    pub(super) struct Noted {
         book: String,
     }
 
@@ -49,7 +49,7 @@ mod upcast {
         book: String,
     }
 
-    impl From<NotedV1> for Jotted {
+    impl From<NotedV1> for Noted {
         fn from(past: NotedV1) -> Self {
             Self { book: past.book }
         }
@@ -60,7 +60,7 @@ mod upcast {
 
     #[aggregate(name = "book")]
     impl Book {
-        fn jotted(&mut self, _event: &Jotted) {}
+        fn noted(&mut self, _event: &Noted) {}
     }
 }
 
