@@ -177,7 +177,7 @@ macro_rules! check_enum {
             $(#[$form])? enum Lost { Card { id: Uuid, text: Option<String> }, Cash(Paid), Free }
             $(#[$form])? enum Needy { Card { id: Uuid, note: Option<String>, tip: u8 }, Cash(Paid), Free }
             $(#[$form])? enum Fewer { Card { id: Uuid, note: Option<String> }, Free }
-            $(#[$form])? enum Coins { Card { id: Uuid, note: Option<String> }, #[serde(alias = "Cash")] Coins(Paid), Free }
+            $(#[$form])? enum Renamed { Card { id: Uuid, note: Option<String> }, #[serde(alias = "Cash")] Coins(Paid), Free }
             struct Flat<T> { #[serde(flatten)] inner: T }
             struct Holder<T> { payment: T }
         }
@@ -186,8 +186,8 @@ macro_rules! check_enum {
         check::<Old, Lost>($card, &["FieldRenamed Card.note"]);
         check::<Old, Needy>($card, &["FieldRequired Card.tip"]);
         check::<Old, Fewer>($cash, &["VariantGone Cash"]);
-        check::<Coins, Old>($cash, &["VariantGone Coins"]);
-        assert_eq!(differences(&crate::shape::<Coins>(), &crate::shape::<Old>(), &[]), [""; 0]);
+        check::<Renamed, Old>($cash, &["VariantGone Coins"]);
+        assert_eq!(differences(&crate::shape::<Renamed>(), &crate::shape::<Old>(), &[]), [""; 0]);
         // In serde's buffer.
         let held = || json!({ "payment": $card });
         check::<Holder<Old>, Flat<Holder<Aliased>>>(held(), &[]);

@@ -47,7 +47,7 @@ fn types_within_a_function_are_linked_with_their_schemas() {
     assert_eq!((paid.key_fields)()[0].0, "who");
 
     let payload = encoded::<MessagePack>(&json!({ "bonus": 1, "tip": 2 }));
-    let unread = |version| Some(paid.schema_for("paid", version)?.unread(&payload)?);
+    let unread = |version| paid.schema_for("paid", version)?.unread(&payload);
     assert_eq!([1, 2, 3].map(unread), ["bonus", "bonus", "tip"].map(|it| Some(it.to_owned())));
     assert!(paid.schema_for("paid", 4).is_none() && paid.schema_for("other", 1).is_none());
 }

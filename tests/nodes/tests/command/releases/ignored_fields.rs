@@ -41,6 +41,7 @@ const COMMANDS: [Way; 5] = [Way::Send, Way::SendOnce, Way::Input, Way::Compensat
 
 macro_rules! release {
     ($name:ident, $retired:tt, $($fields:tt)*) => {
+        #[allow(clippy::needless_update, reason = "only some releases have further fields")]
         mod $name {
             use super::*;
 
