@@ -69,7 +69,9 @@ pub(crate) fn misspellings_of_hold(variables: &Variables) -> Vec<String> {
 }
 
 fn misspellings(all: &Variables, right: &str, aim: &str, is_near: fn(&str) -> bool) -> Vec<String> {
-    let wrong = all.keys().filter(|name| !all.contains_key(right) && is_near(&folded_name(name)));
+    // A name with invisible characters has an error of its own.
+    let plain = all.keys().filter(|name| visible_name(name) == *name);
+    let wrong = plain.filter(|name| !all.contains_key(right) && is_near(&folded_name(name)));
     wrong.map(|name| without_effect(name, &format!("to {aim}, set {right}"))).collect()
 }
 
@@ -103,6 +105,7 @@ pub(crate) fn misspellings_of_settings(
     // Kubernetes sets `NAME_PORT` to such an address for each service.
     let is_of_service = |value: &OsString| value.as_encoded_bytes().starts_with(b"tcp://");
     let unread = variables.iter().filter(|(name, value)| !is_read(name) && !is_of_service(value));
+    let unread = unread.filter(|(name, _)| visible_name(name) == *name);
     let error = |(name, _): (&String, _)| {
         let folded = folded_name(name);
         let Spellings { key, variable, .. } = match folded.strip_prefix("catga") {

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use catga::StartFault;
 use catga::backend::Backend;
 use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::doctor;
@@ -73,6 +74,8 @@ where
     let machine = doctor(&backend).await.into_iter().filter(|check| check.about != "options");
     let builder = (application.services)(Catga::builder()).name(name).config(&settings.config);
     let faults = builder.backend(backend).option_faults().into_iter();
+    // The launcher names the application after its cluster id when it starts the node.
+    let faults = faults.filter(|fault| !matches!(fault, StartFault::Missing { option: "app", .. }));
     let error = |why: String| MachineCheck::new("options", Severity::Error, why);
     faults.map(|fault| error(fault.to_string())).chain(machine).collect()
 }
