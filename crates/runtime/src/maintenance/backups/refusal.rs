@@ -8,7 +8,7 @@ use crate::command::stored::read;
 use crate::{Backup, Backups};
 
 /// The key of the record that a journal gets if it is founded with a directory for backups. It has the incarnation.
-pub(super) const FOUNDED: &str = "catga.journal/founded-with-backups";
+pub(super) const FOUNDED: &str = "catga.agenda/founded-with-backups";
 
 /// Why a journal must not serve beside its backups.
 #[derive(Clone, Debug)]

@@ -50,11 +50,12 @@ fn refusal_of(entry: &StoredEntry, reader: Reader, difference: &Difference) -> R
                 reader.retiring(path)
             ),
         ),
+        // The message names no new variant, since any of them may have a meaning of its own.
         DifferenceKind::VariantGone => (
             format!("{values} may have the variant `{path}`, which this release lacks"),
             format!(
                 "if it is renamed{}. If no stored value that is still read has it, add `{}`",
-                renaming(path, new_name.as_deref()),
+                renaming(path, None),
                 reader.retiring(path)
             ),
         ),

@@ -225,7 +225,7 @@ impl SlowTill {
 #[tokio::test]
 async fn a_backlog_runs_few_slow_handlers_at_once() {
     let (db, till) = (Database::start().await, SlowTill::default());
-    db.run(r#"select catga.send('pay', null, '{"amount": 1}') from generate_series(1, 40)"#).await;
+    db.run(r#"select catga.send('pay', null, '{"amount": 1}', version => 2) from generate_series(1, 40)"#).await;
     let (inbox, most) = (Inbox::new(IN, db.commands()).command::<Pay>(), till.most.clone());
     let _node = Catga::builder().service(|_| till).take(inbox).start().await.expect("it starts");
     db.wait_until_taken().await;
