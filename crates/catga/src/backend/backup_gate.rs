@@ -6,6 +6,7 @@
 //!
 //! The runtime compares a journal that exists with the same [`Survey`].
 
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,6 +67,9 @@ impl BackupGate {
             };
             match answer {
                 Ok(survey) if survey.is_missing => {
+                    if self.create_in_working_directory().await {
+                        return survey;
+                    }
                     let cause = format!("{} does not exist", self.backups.dir().display());
                     notice.show(DIRECTORY_MISSING, &cause).await;
                 }
@@ -74,6 +78,13 @@ impl BackupGate {
             }
             self.host.sleep(RETRY_AFTER).await;
         }
+    }
+
+    /// Creates the directory if it is a bare name, such as `backups`. No volume can be missing there, since its mount
+    /// point would exist.
+    async fn create_in_working_directory(&self) -> bool {
+        let dir = self.backups.dir();
+        dir.parent() == Some(Path::new("")) && self.host.files().create_dir(dir).await.is_ok()
     }
 
     /// Reads the store on a thread of its own, since a bucket or a volume may block for minutes.
