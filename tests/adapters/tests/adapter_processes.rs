@@ -113,7 +113,9 @@ async fn the_program_runs_on_mongodb() {
 
 #[tokio::test]
 async fn a_file_puts_all_nodes_of_the_machine_on_postgres() {
-    let (machine, postgres) = (Machine::new(), Postgres::start(&[]).expect("a server"));
+    let machine = Machine::new();
+    // These nodes run as a deployment does, so their server must sync.
+    let postgres = Postgres::start(&["fsync=on"]).expect("a server");
     let text = format!("journal.in = 'postgres'\npostgres.connection = '{}'", postgres.url());
     std::fs::write(machine.path("catga.toml"), text).expect("written");
     machine.run("doctor", &[]);
