@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use catga_host::BoxFuture;
 use futures_util::stream::BoxStream;
+use tokio::sync::watch;
 
 pub use self::options::RowOptions;
 use crate::{BrokerMessage, Unavailable};
@@ -29,6 +30,7 @@ pub const POSTGRES_COMMANDS_SQL: &str = include_str!("command_table/postgres.sql
 ///    error before any row of the restored database.
 /// 5. *Options.* A row with [options](RowOptions) is delivered only to a consumer that
 ///    [takes them](Consumer::takes_options).
+/// 6. *Bodies.* If an [acknowledgement](Acknowledge) has a body, the table keeps that in place of the row's own.
 pub trait CommandTable: Send + Sync {
     /// Makes one attempt to connect as `consumer`.
     fn rows<'a>(
@@ -69,11 +71,12 @@ pub trait CommandTable: Send + Sync {
     }
 
     /// Reads what shows whether the database has gone back. `receipt` is that of an [acknowledgement](Acknowledge) of
-    /// `consumer`, or zero.
+    /// `consumer`, or zero. `step` is a [newest step](Consumer::newest_step), or empty.
     fn history<'a>(
         &'a self,
         _consumer: &'a Consumer,
         _receipt: u64,
+        _step: &'a str,
     ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
         Box::pin(async { Ok(TableHistory::default()) })
     }
@@ -87,7 +90,7 @@ pub struct TableHistory {
     /// Identifies the last time at which the database had lost records of the consumer's journal, so that a node wrote
     /// them back. Empty if that has never happened, or the journal is elsewhere.
     pub write_back: String,
-    /// True if the database has lost the acknowledgement with the given receipt.
+    /// True if the database has lost the given acknowledgement or step.
     pub lacks_receipt: bool,
 }
 
@@ -107,6 +110,8 @@ pub struct Consumer {
     pub waits_for_others: bool,
     /// True if it follows the [options](RowOptions) of a row.
     pub takes_options: bool,
+    /// While it delivers rows, the table sets this to a text that identifies the newest step in the database.
+    pub newest_step: watch::Sender<String>,
 }
 
 /// The rows that a [`Consumer`] has yet to take.
@@ -132,9 +137,9 @@ pub struct WaitingRows {
 /// The rows of a [`Consumer`].
 pub type CommandRows = BoxStream<'static, Result<CommandRow, Unavailable>>;
 
-/// Acknowledges a row that the journal has recorded at this offset or before. Returns a *receipt*, a number that grows
-/// with later acknowledgements.
-pub type Acknowledge = Box<dyn FnOnce(u64) -> BoxFuture<'static, Result<u64, Unavailable>> + Send>;
+/// Acknowledges a row that the journal has recorded at this offset or before. The text is the encrypted body, in ASCII,
+/// which may be larger than a sender's. Returns a *receipt*, a number that grows with later acknowledgements.
+pub type Acknowledge = Box<dyn FnOnce(u64, Option<String>) -> BoxFuture<'static, Result<u64, Unavailable>> + Send>;
 
 /// A row of a [`CommandTable`].
 pub struct CommandRow {
@@ -151,6 +156,8 @@ impl CommandRow {
     pub const PRINCIPAL: &str = "catgaprincipal";
     /// The attribute with the [`RowOptions`], as JSON. A row without options lacks it.
     pub const OPTIONS: &str = "catgaoptions";
+    /// Begins a body that an inbox has encrypted. No JSON begins like this.
+    pub const ENCRYPTED: &str = "encrypted ";
 
     /// The texts that set the order of the row `message`: its key, and the name of its send. Rows that share one are
     /// taken in order. For the name, that ensures that the later row replaces the earlier one.

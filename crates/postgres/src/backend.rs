@@ -100,7 +100,7 @@ impl Postgres {
     /// needs [`COMMANDS_SQL`](Self::COMMANDS_SQL), and the journal may be anywhere.
     /// `docs/reference/own-database-rules.md` has the guarantees.
     pub fn commands(&self) -> PostgresCommands {
-        PostgresCommands { database: self.clone(), is_default: true }
+        PostgresCommands { database: self.clone(), is_default: true, cleans_steps: false }
     }
 
     /// The store of the application `app`, which is the schema `catga_APP`. It connects when it is used.

@@ -3,6 +3,7 @@
 mod backlog;
 mod poller;
 mod sent;
+mod steps;
 mod table;
 mod waiting;
 pub(crate) mod write_back;
@@ -47,6 +48,7 @@ pub struct PostgresCommands {
     pub(crate) database: Postgres,
     /// True if it takes the rows that name no inbox.
     pub(crate) is_default: bool,
+    pub(crate) cleans_steps: bool,
 }
 
 impl PostgresCommands {
@@ -55,6 +57,16 @@ impl PostgresCommands {
     #[must_use]
     pub fn addressed_only(self) -> Self {
         Self { is_default: false, ..self }
+    }
+
+    /// Deletes the keys of `catga.once` and `catga.undo` that are 30 days older than all open work. By default they
+    /// stay for ever, since a compensation without its key does nothing.
+    ///
+    /// It declares that each application that calls those functions has an inbox or its journal in this database. The
+    /// inbox cannot see the open work of any other.
+    #[must_use]
+    pub fn clean_steps(self) -> Self {
+        Self { cleans_steps: true, ..self }
     }
 }
 
@@ -66,7 +78,7 @@ impl CommandTable for PostgresCommands {
         Box::pin(async move {
             let mut table = Table::connect(self, consumer).await?;
             table.claim(&consumer.restores).await?;
-            Ok(Poller::start(table))
+            Ok(Poller::start(table, consumer.newest_step.clone()))
         })
     }
 
@@ -75,7 +87,7 @@ impl CommandTable for PostgresCommands {
         consumer: &'a Consumer,
         open_for: Duration,
     ) -> BoxFuture<'a, Result<(), Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.clean(open_for).await })
+        Box::pin(async move { Table::connect(self, consumer).await?.clean(open_for, self.cleans_steps).await })
     }
 
     fn waiting<'a>(
@@ -104,8 +116,9 @@ impl CommandTable for PostgresCommands {
         &'a self,
         consumer: &'a Consumer,
         receipt: u64,
+        step: &'a str,
     ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt).await })
+        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt, step).await })
     }
 }
 
@@ -118,7 +131,7 @@ impl Queue for PostgresCommands {
     fn consume(&self) -> BoxFuture<'_, Result<Deliveries, Unavailable>> {
         let delivery = |CommandRow { message, acknowledge }| Delivery {
             message,
-            acknowledge: Box::pin(acknowledge(0).map_ok(drop)),
+            acknowledge: Box::pin(acknowledge(0, None).map_ok(drop)),
         };
         Box::pin(async move { Ok(self.rows(&Consumer::default()).await?.map_ok(delivery).boxed()) })
     }

@@ -25,6 +25,7 @@ create table if not exists catga.commands (
 ) with (vacuum_truncate = false); -- A truncation would lock out the senders.
 
 -- The commands of the last eight days, each with its place in a journal. A restored journal gets them again.
+-- An inbox with root keys encrypts `body`.
 create table if not exists catga.taken (
     like catga.commands,
     taken_by text not null,

@@ -6,11 +6,11 @@ use std::time::Duration;
 use catga_broker::{Acknowledge, CommandRow, CommandRows, Unavailable};
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
-use super::table::{Progress, RowId, Table};
+use super::table::{Progress, RowId, Table, TakenRow};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -27,24 +27,25 @@ const RESCAN_INTERVAL: Duration = Duration::from_secs(30);
 const HELD_ROWS_MAX: usize = 1024;
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// A row with its offset in the journal, and the channel that confirms its removal with a receipt.
-type Acknowledgement = ((RowId, u64), oneshot::Sender<Result<u64, Unavailable>>);
+/// A recorded row, and the channel that confirms its removal with a receipt.
+type Acknowledgement = (TakenRow, oneshot::Sender<Result<u64, Unavailable>>);
 
 pub(super) struct Poller {
     table: Table,
     /// The size of each row that is delivered and not acknowledged.
     held: HashMap<Uuid, usize>,
     rows: mpsc::Sender<Result<CommandRow, Unavailable>>,
+    newest_step: watch::Sender<String>,
 }
 
 impl Poller {
     /// The task ends with its first error, or when the rows are dropped.
-    pub(super) fn start(table: Table) -> CommandRows {
+    pub(super) fn start(table: Table, newest_step: watch::Sender<String>) -> CommandRows {
         let (rows, mut received) = mpsc::channel(HELD_ROWS_MAX);
         table.server.clone().thread.spawn(async move {
             // The receiver outlives the error, so that the inbox gets that before any closed channel.
             let (tx, mut rx) = mpsc::channel(HELD_ROWS_MAX);
-            let mut poller = Self { table, held: HashMap::new(), rows };
+            let mut poller = Self { table, held: HashMap::new(), rows, newest_step };
             if let Err(error) = poller.run(&tx, &mut rx).await {
                 let _ = poller.rows.send(Err(error)).await;
             }
@@ -75,6 +76,9 @@ impl Poller {
                     let _ = self.rows.send(Ok(CommandRow { message, acknowledge })).await;
                 }
             }
+            if let Some(step) = progress.newest_step.take() {
+                self.newest_step.send_replace(step);
+            }
             let is_idle = active_at.elapsed() >= IDLE_AFTER;
             let interval = if is_idle { IDLE_POLL_INTERVAL } else { POLL_INTERVAL };
             // With a backlog there is no room until a row is done.
@@ -89,8 +93,8 @@ impl Poller {
             if !done.is_empty() {
                 active_at = Instant::now();
                 let removed = self.table.acknowledge(&done).await;
-                for ((row, _), confirmation) in done.iter().zip(confirmations) {
-                    self.held.remove(&row.id);
+                for (taken, confirmation) in done.iter().zip(confirmations) {
+                    self.held.remove(&taken.row.id);
                     let _ = confirmation.send(removed.clone());
                 }
                 removed?;
@@ -101,10 +105,10 @@ impl Poller {
 }
 
 fn acknowledge(row: RowId, poller: mpsc::Sender<Acknowledgement>) -> Acknowledge {
-    Box::new(move |offset| {
+    Box::new(move |offset, encrypted| {
         Box::pin(async move {
             let (tx, rx) = oneshot::channel();
-            let _ = poller.send(((row, offset), tx)).await;
+            let _ = poller.send((TakenRow { row, offset, encrypted }, tx)).await;
             rx.await.unwrap_or_else(|_| Err(Unavailable::new("the connection was lost")))
         })
     })

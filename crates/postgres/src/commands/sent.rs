@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_broker::{BrokerMessage, Consumer, RowOptions, Unavailable};
+use catga_broker::{BrokerMessage, CommandRow, Consumer, RowOptions, Unavailable};
 use catga_core::Command;
 use tokio_postgres::SimpleQueryRow;
 
@@ -33,7 +33,8 @@ impl PostgresCommands {
     /// no node, and changes nothing. The rows that an inbox has taken in the last eight days are included.
     ///
     /// # Errors
-    /// When the database is unavailable or lacks the schema, or when a body is not the current version of `C`.
+    /// When the database is unavailable or lacks the schema, or when a body is not the current version of `C`. Also
+    /// when an inbox with root keys has taken a `C`, since it encrypts the body.
     pub async fn sent<C: Command>(&self) -> Result<Vec<SentRow<C>>, Unavailable> {
         let table = Table::connect(self, &Consumer::default()).await?;
         let name = quoted(C::NAME, '\'');
@@ -48,8 +49,12 @@ impl PostgresCommands {
 }
 
 fn decode<C: Command>(row: &SimpleQueryRow) -> Result<SentRow<C>, Box<dyn std::error::Error>> {
+    let body = row.get(0).unwrap_or_default();
+    if body.starts_with(CommandRow::ENCRYPTED) {
+        return Err("an inbox has taken and encrypted it; call `sent` before a node starts".into());
+    }
     let mut message = BrokerMessage::default();
-    message.body = row.get(0).unwrap_or_default().to_owned().into();
+    message.body = body.to_owned().into();
     let command = message.json()?;
     let key = row.get(1).map(str::to_owned);
 

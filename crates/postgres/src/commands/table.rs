@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::PostgresCommands;
 use super::waiting::{WaitingKeys, is_unknown};
-use super::write_back;
+use super::{steps, write_back};
 use crate::server::Server;
 use crate::session::Session;
 use crate::tables::quoted;
@@ -35,6 +35,10 @@ const ALL_REPORT: &str = r"not exists (
     select from pg_tables left join catga.inboxes on tablename = 'tape_' || to_hex(journal)
     where schemaname like 'catga\_%' and tablename like 'tape\_%'
     group by schemaname having count(journal) = 0)";
+
+/// The limit of `catga.commands` for a body. An encrypted one can exceed it, and must still return there after a
+/// restore. So its rest follows a line break in the column `traceparent`.
+const BODY_BYTES_MAX: usize = 4 << 20;
 
 /// The rows that one statement reads while all rows wait. The inbox may have room for only one.
 const PASSED_ROWS_MAX: usize = 8192;
@@ -72,11 +76,21 @@ pub(super) struct RowId {
     pub(super) id: Uuid,
 }
 
+/// A row that the journal has recorded.
+pub(super) struct TakenRow {
+    pub(super) row: RowId,
+    pub(super) offset: u64,
+    /// Replaces the body of the row.
+    pub(super) encrypted: Option<String>,
+}
+
 /// The rows that are read: those that `snapshot` shows, unless they are at or after `unread_from`.
 pub(super) struct Progress {
     snapshot: String,
     unread_from: Option<i64>,
     waiting: WaitingKeys,
+    /// The [newest step](steps::NEWEST) in that snapshot.
+    pub(super) newest_step: Option<String>,
 }
 
 /// The result of one statement that reads rows.
@@ -85,6 +99,7 @@ struct Page {
     snapshot: String,
     /// True if the schema knows options.
     has_options: bool,
+    newest_step: Option<String>,
 }
 
 struct ReadRow {
@@ -98,7 +113,7 @@ struct ReadRow {
 
 impl Progress {
     pub(super) const START: Self =
-        Self { snapshot: String::new(), unread_from: Some(i64::MIN), waiting: WaitingKeys::NONE };
+        Self { snapshot: String::new(), unread_from: Some(i64::MIN), waiting: WaitingKeys::NONE, newest_step: None };
 
     pub(super) fn has_backlog(&self) -> bool {
         self.unread_from.is_some()
@@ -125,6 +140,7 @@ impl Progress {
             }
         }
         self.snapshot = page.snapshot;
+        self.newest_step = page.newest_step;
         self.unread_from = if is_full || ready.len() == room { next } else { None };
         ready
     }
@@ -171,14 +187,16 @@ impl Table {
     }
 
     /// A receipt is the time of rows in `catga.taken`, in microseconds. It proves nothing once they may be cleaned.
-    pub(super) async fn history(&self, receipt: u64) -> Result<TableHistory, Unavailable> {
+    pub(super) async fn history(&self, receipt: u64, step: &str) -> Result<TableHistory, Unavailable> {
         let inbox = &self.inbox;
         let identity = write_back::identity("catga.commands");
         let note = write_back::last_note(self.journal.cast_unsigned());
         let at = format!("timestamptz 'epoch' + {receipt} * interval '1 microsecond'");
+        let lacks_step = steps::is_lost(step);
         let sql = format!(
             "select {identity}, {note}, ({at} > now() - {TAKEN_KEPT}
-                 and not exists (select from catga.taken where at >= {at} and taken_by = {inbox}))::text"
+                 and not exists (select from catga.taken where at >= {at} and taken_by = {inbox})
+                 or {lacks_step})::text"
         );
         let found = self.run(&sql).await?;
         let row = found.first().ok_or_else(unreadable_row)?;
@@ -237,6 +255,7 @@ impl Table {
         } else {
             format!("catga.poll({arguments})")
         };
+        let newest_step = steps::NEWEST;
         // One statement, so that the snapshot is that of the rows.
         let sql = format!(
             "select n, id, key, case when not ({is_unknown}) then body end, name, version, traceparent, principal,
@@ -244,7 +263,7 @@ impl Table {
              from {source}
              union all select null, null, pg_current_snapshot()::text,
                  (select name from catga.inboxes where (name, origin) = ({inbox}, {origin})),
-                 {generation}, null, {HAS_OPTIONS}, null, null, null
+                 {generation}, null, {HAS_OPTIONS}, {newest_step}, null, null
              order by n"
         );
         let mut found = self.run(&sql).await?;
@@ -258,7 +277,8 @@ impl Table {
         let snapshot = last.get(2).ok_or_else(unreadable_row)?.to_owned();
         let rows: Option<Vec<_>> = found.iter().map(read_row).collect();
         let has_options = last.get(6) == Some("true");
-        Ok(Page { rows: rows.ok_or_else(unreadable_row)?, snapshot, has_options })
+        let newest_step = last.get(7).map(str::to_owned);
+        Ok(Page { rows: rows.ok_or_else(unreadable_row)?, snapshot, has_options, newest_step })
     }
 
     pub(super) async fn has_row(&self, key: &str) -> Result<bool, Unavailable> {
@@ -289,16 +309,28 @@ impl Table {
     }
 
     /// Moves rows to `catga.taken`, each with its offset in the journal. Returns the receipt, or zero if all were gone.
-    pub(super) async fn acknowledge(&self, rows: &[(RowId, u64)]) -> Result<u64, Unavailable> {
+    pub(super) async fn acknowledge(&self, rows: &[TakenRow]) -> Result<u64, Unavailable> {
         let Self { inbox, journal, origin, .. } = self;
-        let numbers = array(rows.iter().map(|(row, _)| row.n));
-        let ids = array(rows.iter().map(|(row, _)| row.id));
-        let offsets = array(rows.iter().map(|(_, offset)| offset));
+        let numbers = array(rows.iter().map(|taken| taken.row.n));
+        let ids = array(rows.iter().map(|taken| taken.row.id));
+        let offsets = array(rows.iter().map(|taken| taken.offset));
+        let body_of = |taken: &TakenRow| match &taken.encrypted {
+            Some(body) => quoted(body, '\''),
+            None => "null".to_owned(),
+        };
+        let bodies = rows.iter().map(body_of).collect::<Vec<_>>().join(",");
         let sql = format!(
             "with done as (delete from catga.commands where n = any ({numbers}) and id = any ({ids}) returning *),
              moved as (insert into catga.taken
-             select *, {inbox}, {origin}, {journal}, ({offsets}::bigint[])[array_position({numbers}::bigint[], n)]
-             from done returning at)
+             select n, id, name, key, coalesce(left(encrypted, {BODY_BYTES_MAX}), body), inbox, version,
+                 case when encrypted is null then traceparent
+                     when length(encrypted) <= {BODY_BYTES_MAX} then split_part(traceparent, chr(10), 1)
+                     else concat(split_part(traceparent, chr(10), 1), chr(10), substr(encrypted, {BODY_BYTES_MAX} + 1))
+                 end,
+                 principal, sent_in, {inbox}, {origin}, {journal}, journal_offset
+             from done join unnest({ids}::uuid[], {offsets}::bigint[], array[{bodies}]::text[])
+                 as recorded (id, journal_offset, encrypted) using (id)
+             returning at)
              select (extract(epoch from max(at)) * 1000000)::bigint from moved"
         );
         Ok(self.value(&sql).await?.and_then(|receipt| receipt.parse().ok()).unwrap_or(0))
@@ -306,7 +338,7 @@ impl Table {
 
     /// Several applications may share the database. So a step goes only if all have reported later work, and each
     /// inbox cleans its own commands, since another may wait for a restore.
-    pub(super) async fn clean(&self, open_for: Duration) -> Result<(), Unavailable> {
+    pub(super) async fn clean(&self, open_for: Duration, cleans_steps: bool) -> Result<(), Unavailable> {
         let (Self { inbox, journal, .. }, seconds) = (self, open_for.as_secs());
         let report = format!(
             "update catga.inboxes set open_since = now() - {seconds} * interval '1 second' where journal = {journal}"
@@ -318,7 +350,8 @@ impl Table {
         let taken = format!(
             "at < now() - {TAKEN_KEPT} and taken_by not in (select name from catga.inboxes where name <> {inbox})"
         );
-        for (table, is_old) in [("steps", steps), ("taken", taken)] {
+        let steps = cleans_steps.then_some(("steps", steps));
+        for (table, is_old) in steps.into_iter().chain([("taken", taken)]) {
             // The first condition checks a changed row again. `is true` keeps it from scanning all old rows.
             let sql = format!(
                 "delete from catga.{table} where ({is_old}) is true
@@ -361,12 +394,19 @@ fn read_row(row: &SimpleQueryRow) -> Option<ReadRow> {
     let mut message = BrokerMessage::default();
     message.id = text(1);
     message.key = text(2);
-    message.body = text(3).unwrap_or_default().into();
     let attributes =
         ["type", CommandRow::VERSION, "traceparent", CommandRow::PRINCIPAL, CommandRow::OPTIONS];
     for (column, name) in (4..).zip(attributes) {
         message.attributes.extend(text(column).map(|value| (name.to_owned(), value)));
     }
+    let mut body = text(3).unwrap_or_default();
+    if body.starts_with(CommandRow::ENCRYPTED)
+        && let Some((traceparent, rest)) = row.get(6).and_then(|column| column.split_once('\n'))
+    {
+        body.push_str(rest);
+        message.attributes.insert("traceparent".to_owned(), traceparent.to_owned());
+    }
+    message.body = body.into();
     let bytes = row.get(9)?.parse().ok()?;
     Some(ReadRow { id, bytes, is_unknown: row.get(3).is_none(), message })
 }

@@ -73,7 +73,7 @@ pub(crate) fn without_wait(error: &str) -> String {
 }
 
 /// Splits `error` into the code of a fault and the message; `None` if it does not begin with a known code.
-pub(super) fn split_code(error: &str) -> Option<(FaultCode, &str)> {
+pub(crate) fn split_code(error: &str) -> Option<(FaultCode, &str)> {
     let (code, text) = error.split_once(": ")?;
     Some((FaultCode::parse(code)?, text))
 }

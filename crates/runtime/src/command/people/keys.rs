@@ -36,6 +36,9 @@ const MESSAGE_ERASED: &str = catga_journal::ErasedPeople::MESSAGE_EVENT;
 /// key has this prefix.
 pub(crate) const FAILED_MESSAGE_PREFIX: &str = "catga.inbox.";
 
+/// Ends the id of such a key if the message has failed because it names an erased person.
+pub(crate) const OF_ERASED_SUFFIX: &str = ".erased";
+
 /// The value of the record of a person.
 #[derive(Clone, PartialEq, Message)]
 struct KeyRecord {

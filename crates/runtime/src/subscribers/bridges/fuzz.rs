@@ -1,11 +1,13 @@
-//! Fuzzes the stored form of an inbox's failed messages, and the context that is read from a message.
+//! Fuzzes the stored forms of an inbox's failed messages and encrypted rows, and the context that is read from a message.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_broker::BrokerMessage;
 use catga_core::StreamName;
 use catga_fuzz::Choices;
 
 use super::cloud_event::context_of;
 use super::inbox::failed_message::{FailedMessage, PartitionNotice};
+use super::inbox::row_cipher;
 
 #[test]
 fn failed_messages_round_trip_or_are_rejected() {
@@ -44,5 +46,20 @@ fn failed_messages_round_trip_or_are_rejected() {
             let again = FailedMessage::decode(event.schema, &event.payload);
             assert_eq!(again.map(|again| again.message), Ok(read.message));
         }
+    });
+}
+
+#[test]
+fn encrypted_rows_round_trip_or_are_rejected() {
+    catga_fuzz::target!(2_000, 256, |input: &[u8]| {
+        let mut choices = Choices::new(input);
+        let key = choices.bytes(60).to_vec();
+        let body = choices.bytes(100).to_vec();
+        let stored = format!("encrypted {}.{}", BASE64_STANDARD.encode(&key), BASE64_STANDARD.encode(&body));
+        let mut stored = stored.into_bytes();
+        assert_eq!(row_cipher::parse(&stored), Some((key, body)));
+
+        choices.change(&mut stored);
+        assert!(row_cipher::parse(&stored).is_none() || stored.starts_with(b"encrypted "));
     });
 }

@@ -21,7 +21,8 @@
 //! - [`table_intake`] reads the table of commands in the program's own database, and [`attempt_limit`] bounds how many
 //!   rows run at once. [`database_check`] notices a restore of that database, and [`waiting_rows`] reports
 //!   rows that this release cannot read. [`row_options`] applies the delay, the name and the limit of a row, and
-//!   [`table_backlog`] counts the rows. [`key_order`] keeps the rows of a key in order.
+//!   [`table_backlog`] counts the rows. [`key_order`] keeps the rows of a key in order, and [`row_cipher`] encrypts
+//!   those that are taken.
 //!
 //! A message that cannot be run:
 //! - [`failed_message`] is the event that keeps such a message in the journal.
@@ -32,7 +33,7 @@ mod attempt_limit;
 mod attempts;
 mod connection;
 mod database_check;
-pub(super) mod failed_message;
+pub(crate) mod failed_message;
 mod former_bookmarks;
 pub(super) mod intake;
 mod key_order;
@@ -44,6 +45,7 @@ mod partition;
 mod partition_record;
 mod queue_intake;
 mod rerun;
+pub(super) mod row_cipher;
 mod row_options;
 pub(crate) mod subscriber;
 mod table_backlog;

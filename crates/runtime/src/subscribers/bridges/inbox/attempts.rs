@@ -29,7 +29,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use catga_broker::BrokerMessage;
-use catga_core::{Context, EncodedCommand, Fault, Offset, StreamName};
+use catga_core::{Context, EncodedCommand, Fault, FaultCode, Offset, StreamName};
 
 use self::retries::{AttemptError, MessageRetries, RetryWait};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
@@ -40,7 +40,7 @@ use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
 use crate::base::race::race;
-use crate::base::stored_texts::OTHER_CONTENT;
+use crate::base::stored_texts::{OTHER_CONTENT, split_code};
 use crate::base::supervisor::Work;
 use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
@@ -61,6 +61,11 @@ const LOOPING: &str = "it has no id, and was handled three times because no ackn
 /// The error of a message that its queue [will soon drop](Arrival::is_nearly_dropped).
 const NEARLY_DROPPED: &str = "the queue has delivered it 15 times without an acknowledgement, and may drop it after 20; \
                               find out why the connection or the process has ended, and retry it";
+
+/// The error of a message with a password that its queue will soon drop. Without root keys, the dead letter lacks the
+/// message.
+const NEARLY_DROPPED_PASSWORD: &str = "its command has a `Password`, and the queue may soon drop it; let the producer \
+                                       send it again with a hash of the password, and discard this";
 
 /// The outage that is reported while the journal has no room for another idempotency key.
 const NO_KEYS: &str = "all idempotency keys are in use; the inbox waits until some expire, or until \
@@ -135,11 +140,10 @@ impl<'a> Arrival<'a> {
     }
 
     /// Why the `mapped` message must stay at its source, if it must. One that its queue will soon drop becomes a dead
-    /// letter instead, unless that would store a password.
+    /// letter instead.
     fn reason_to_hold<'m>(&self, mapped: &'m MappedMessage) -> Option<&'m str> {
         let why = mapped.command.as_ref().err()?;
-        let may_stay = !self.is_nearly_dropped || why == HAS_PASSWORD;
-        (mapped.is_held && may_stay).then_some(why.as_str())
+        (mapped.is_held && !self.is_nearly_dropped).then_some(why.as_str())
     }
 
     /// Identifies one `stage` of `message` ("map" or "run") to the supervisor, which notices if the same item keeps
@@ -294,8 +298,12 @@ impl Intake<'_> {
             }
         }
 
-        if arrival.is_nearly_dropped && command.is_ok() {
-            command = Err(NEARLY_DROPPED.to_owned());
+        if arrival.is_nearly_dropped {
+            command = Err(match command {
+                Ok(_) => NEARLY_DROPPED.to_owned(),
+                Err(why) if why == HAS_PASSWORD => NEARLY_DROPPED_PASSWORD.to_owned(),
+                Err(why) => why,
+            });
         }
 
         let mut context = inbox.context_of(message, tenant);
@@ -370,19 +378,21 @@ impl Intake<'_> {
         mut effect: MessageEffect<'_>,
     ) -> Result<Offset, Fault> {
         let commands = &self.handlers.commands;
-        let message = Some(message.clone());
+        let may_keep = error != NEARLY_DROPPED_PASSWORD || commands.people.cipher.is_some();
+        let message = may_keep.then(|| message.clone());
         // Store the origin for an operator's retry, unless an earlier message had the same id. That message had the
         // same origin, so the retry's sends would get ids that are already used.
         let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
         let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
 
         let watch = commands.node.error_texts.watch();
-        let key_writes = failed.encrypt(commands)?;
+        let is_of_erased = matches!(split_code(error), Some((FaultCode::PersonErased, _)));
+        let key_writes = failed.encrypt(commands, is_of_erased)?;
         failed.error = match error {
             OTHER_CONTENT if !self.target.inbox.relies_on_ids => format!(
                 "{name}: {error}; if its producer reuses ids, add `.ignore_ids()` to the inbox, and retry this"
             ),
-            NO_ID | LOOPING | OTHER_CONTENT => format!("{name}: {error}"),
+            NO_ID | LOOPING | OTHER_CONTENT | NEARLY_DROPPED_PASSWORD => format!("{name}: {error}"),
             // Any other error may quote the body, and so personal data.
             _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
         };

@@ -9,7 +9,7 @@
 //! | what differs | after |
 //! |---|---|
 //! | the identity of the table | a restored dump, or a copy |
-//! | the last acknowledged row is missing | a failover with a loss, or an older disk |
+//! | the last acknowledged row, or the newest step, is missing | a failover with a loss, or an older disk |
 //! | the note of the last write-back | the same, if the database stores the journal too |
 
 use std::convert::Infallible;
@@ -19,8 +19,9 @@ use std::time::Duration;
 use catga_broker::{CommandTable, Consumer, Source, TableHistory, Unavailable};
 use catga_core::{Fault, Offset, StreamName};
 use catga_host::timeout;
+use parking_lot::Mutex;
 use prost::Message;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::Inbox;
 use crate::command::Commands;
@@ -34,7 +35,7 @@ const PREFIX: &str = "catga.agenda/inbox-hold/";
 /// How long a starting node waits for the database. Without an answer it starts, and leaves the check to the inbox.
 const START_WAIT: Duration = Duration::from_secs(5);
 
-/// The shortest time between two effects that record an acknowledgement.
+/// The shortest time between two effects that record an acknowledgement or a step.
 const RECORD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What an inbox has seen of its database.
@@ -55,6 +56,9 @@ struct Seen {
     /// The offset of the latest hold before this was seen. The `resume` of a later hold accepts the database as it is.
     #[prost(uint64, tag = "5")]
     after_hold: u64,
+    /// See [`Consumer::newest_step`].
+    #[prost(string, tag = "6")]
+    step: String,
 }
 
 /// The check of one inbox. It outlasts its connections.
@@ -65,6 +69,8 @@ pub(super) struct DatabaseCheck<'a> {
     /// The highest receipt in this process, which the journal may not have yet.
     receipt: AtomicU64,
     has_new_receipt: Notify,
+    /// The newest step of the last connection that has passed the check.
+    newest_step: Mutex<watch::Sender<String>>,
 }
 
 impl Inbox {
@@ -80,7 +86,7 @@ impl Inbox {
 
         let mut consumer = self.consumer();
         consumer.incarnation = commands.node.journal.incarnation();
-        let found = table.history(&consumer, seen.receipt);
+        let found = table.history(&consumer, seen.receipt, &seen.step);
         if let Ok(Ok(found)) = timeout(&*commands.node.host, START_WAIT, found).await
             && !seen.is_continued_by(&found)
         {
@@ -102,7 +108,7 @@ impl Seen {
 impl<'a> DatabaseCheck<'a> {
     pub(super) fn new(commands: &'a Commands, table: &'a dyn CommandTable, inbox: &str) -> Self {
         let key = StreamName::from_stored([PREFIX, inbox].concat());
-        Self { commands, table, key, receipt: AtomicU64::new(0), has_new_receipt: Notify::new() }
+        Self { commands, table, key, receipt: AtomicU64::new(0), has_new_receipt: Notify::new(), newest_step: Mutex::default() }
     }
 
     /// Holds the journal, and fails, unless the database continues what the inbox has seen.
@@ -121,18 +127,20 @@ impl<'a> DatabaseCheck<'a> {
 
         let after_hold = pauses.hold.lock().imposed_at.0;
         if let Some(seen) = self.seen().await.map_err(Unavailable::new)? {
-            let found = self.table.history(consumer, seen.receipt).await?;
+            let found = self.table.history(consumer, seen.receipt, &seen.step).await?;
             if !seen.is_continued_by(&found) {
                 self.hold(consumer.inbox).await.map_err(Unavailable::new)?;
                 return Err(held());
             }
             if seen.identity == found.identity {
+                *self.newest_step.lock() = consumer.newest_step.clone();
                 return Ok(());
             }
         }
 
         self.receipt.store(0, Ordering::Relaxed);
-        let TableHistory { identity, write_back, .. } = self.table.history(consumer, 0).await?;
+        *self.newest_step.lock() = consumer.newest_step.clone();
+        let TableHistory { identity, write_back, .. } = self.table.history(consumer, 0, "").await?;
         let seen = Seen { write_back, identity, after_hold, ..Seen::default() };
         let mut writes = Writes::default();
         writes.put(self.key.clone(), encode(&seen));
@@ -146,30 +154,42 @@ impl<'a> DatabaseCheck<'a> {
         }
     }
 
-    /// Records the highest receipt whenever there is a new one.
+    /// Records the highest receipt and the newest step whenever they have changed.
     pub(super) async fn keep_recording(&self) -> Infallible {
+        let host = &*self.commands.node.host;
         loop {
-            self.has_new_receipt.notified().await;
-            if self.record_receipt().await.is_err() {
-                self.has_new_receipt.notify_one();
+            let _ = timeout(host, RECORD_INTERVAL, self.has_new_receipt.notified()).await;
+            // After a failure, the next round tries again.
+            if self.record_news().await.unwrap_or(true) {
+                host.sleep(RECORD_INTERVAL).await;
             }
-            self.commands.node.host.sleep(RECORD_INTERVAL).await;
         }
     }
 
-    /// Records the highest receipt, if the journal lacks it. For an inbox that gives up its connection.
-    pub(super) async fn finish(&self) -> Result<(), Fault> {
-        let receipt = self.receipt.load(Ordering::Relaxed);
-        if self.stored().await?.is_some_and(|(_, seen)| seen.receipt < receipt) {
+    /// Records the highest receipt and the newest step, if the journal lacks one. True if it did.
+    pub(super) async fn record_news(&self) -> Result<bool, Fault> {
+        let has_news = self.stored().await?.is_some_and(|(_, seen)| self.updated(&seen) != seen);
+        if has_news {
             self.record_receipt().await?;
         }
-        Ok(())
+        Ok(has_news)
+    }
+
+    /// `seen`, with what this process has seen since.
+    fn updated(&self, seen: &Seen) -> Seen {
+        let mut seen = seen.clone();
+        seen.receipt = seen.receipt.max(self.receipt.load(Ordering::Relaxed));
+        let step = self.newest_step.lock().borrow().clone();
+        if !step.is_empty() {
+            seen.step = step;
+        }
+        seen
     }
 
     /// Writes the record again with the highest receipt, if there is a record.
     async fn record_receipt(&self) -> Result<(), Fault> {
-        let Some((written_at, mut seen)) = self.stored().await? else { return Ok(()) };
-        seen.receipt = seen.receipt.max(self.receipt.load(Ordering::Relaxed));
+        let Some((written_at, seen)) = self.stored().await? else { return Ok(()) };
+        let seen = self.updated(&seen);
         let mut writes = Writes::default();
         writes.require(self.key.clone(), Some(written_at));
         writes.put(self.key.clone(), encode(&seen));
@@ -210,5 +230,7 @@ mod tests {
         assert_eq!(&encode(&former)[..], b"\x01\x0a\x02at\x10\x01");
         let seen = Seen { identity: "db".to_owned(), receipt: 7, after_hold: 9, ..Seen::default() };
         assert_eq!(&encode(&seen)[..], b"\x01\x1a\x02db\x20\x07\x28\x09");
+        let with_step = Seen { step: "7 61".to_owned(), ..Seen::default() };
+        assert_eq!(&encode(&with_step)[..], b"\x01\x32\x047 61");
     }
 }

@@ -4,7 +4,9 @@
 //!
 //! The message may have personal data, and the inbox cannot know whose. So a node that encrypts personal data (it has
 //! *root keys*) makes up a person for this one message, and encrypts the body with that person's key. The key is erased
-//! once the dead letter is retried with success, or discarded.
+//! once the dead letter is retried with success, or discarded. Only a retry decrypts the body, and `tx.person` refuses
+//! the data of an erased person. After any erasure, the key gets no new root key, so the body does not outlast the
+//! root key whose destruction makes that erasure final.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +21,7 @@ use crate::base::error_texts::shortened;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{
-    FAILED_MESSAGE_PREFIX, RecordedPerson, key_record, people_added, person_erased,
+    FAILED_MESSAGE_PREFIX, OF_ERASED_SUFFIX, RecordedPerson, key_record, people_added, person_erased,
 };
 
 /// The name of the event that keeps a failed message.
@@ -36,7 +38,7 @@ const BYTES_MAX: usize = 4 << 20;
 /// inbox makes each such event a dead letter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FailedMessage {
-    /// `None` if the message was too large to keep, or if this is a notice about a partition.
+    /// `None` if the message was too large to keep or has a password, or if this is a notice about a partition.
     pub(crate) message: Option<BrokerMessage>,
     /// How many attempts at the message have failed.
     pub(crate) attempts: u32,
@@ -105,14 +107,15 @@ enum Body {
 
 impl FailedMessage {
     /// Encrypts the body with a new key, if the node has root keys. Returns the writes that record the new key, which
-    /// must be committed with the event.
-    pub(super) fn encrypt(&mut self, commands: &Commands) -> Result<Writes, Fault> {
+    /// must be committed with the event. `is_of_erased` says that the message names a person who is erased already.
+    pub(super) fn encrypt(&mut self, commands: &Commands, is_of_erased: bool) -> Result<Writes, Fault> {
         let Ok(cipher) = commands.people.person_cipher() else { return Ok(Writes::default()) };
         let Some(message) = &mut self.message else { return Ok(Writes::default()) };
 
         let high = commands.node.host.random();
         let low = commands.node.host.random();
-        let id = person_id(&format!("{FAILED_MESSAGE_PREFIX}{high:016x}{low:016x}"));
+        let suffix = if is_of_erased { OF_ERASED_SUFFIX } else { "" };
+        let id = person_id(&format!("{FAILED_MESSAGE_PREFIX}{high:016x}{low:016x}{suffix}"));
 
         let to_fault = |error| Fault::internal(format!("cannot encrypt a failed message: {error}"));
         let key = cipher.create_key(&id).map_err(to_fault)?;

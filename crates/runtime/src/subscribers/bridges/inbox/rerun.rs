@@ -71,8 +71,8 @@ impl DeadLetterRerun<'_> {
                 writes.append(notice.retry_writes(journal, inbox, notice_at).await?);
             }
             (None, None) => {
-                let why =
-                    format!("the message was too large to keep; discard it: {}", failed.error);
+                let why = format!(
+                    "the message was too large to keep, or has a password; discard it: {}", failed.error);
                 return Err(WorkError::plain(why));
             }
         }

@@ -111,7 +111,8 @@ pub(crate) async fn retry_failed_message(
 
     // This text identifies the dead letter. It names the attempt for the supervisor, and can seed the ids of sends.
     let dead_letter_id = &format!("{}/{}/{}", meta.stream, meta.version, meta.at);
-    let watch = node.error_texts.watch();
+    // The error may quote the message, which has the data of people who were erased since it arrived.
+    let watch = node.error_texts.watch_since(meta.position.offset);
     let rerun =
         DeadLetterRerun { inbox: &target.inbox, handlers, event, fallback_origin: dead_letter_id };
     let run = Box::pin(rerun.run(writes));

@@ -28,6 +28,7 @@ use super::connection::Connection;
 use super::database_check::DatabaseCheck;
 use super::intake::{Intake, Interruption};
 use super::key_order::KeyOrder;
+use super::row_cipher::RowCipher;
 use super::waiting_rows::report_waiting_rows;
 use crate::base::context::NodeContext;
 use crate::base::race::race;
@@ -79,7 +80,7 @@ impl TableIntake<'_> {
                 break;
             }
         }
-        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.finish()).await {
+        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await {
             tracing::debug!(%fault, inbox, "cannot record the last acknowledgement");
         }
     }
@@ -130,6 +131,7 @@ impl TableIntake<'_> {
     ) -> Result<Infallible, Interruption> {
         let lane = &connection.lane;
         let limit = AttemptLimit::new();
+        let cipher = RowCipher::new(self.intake.handlers.commands.people.cipher.as_ref())?;
         let mut unacknowledged = 0;
         let mut running = FuturesUnordered::new();
         let mut key_order = KeyOrder::default();
@@ -144,7 +146,8 @@ impl TableIntake<'_> {
 
             // `race` returns the output of its first future, a new row, as `Err`.
             match race(connection.next(&mut rows), next_stage).await {
-                Err(Ok(new_row)) => {
+                Err(Ok(mut new_row)) => {
+                    cipher.decrypt(&mut new_row.message)?;
                     unacknowledged += 1;
                     if let Some(row) = key_order.admit(new_row) {
                         running.push(self.record(row, &lane.work, &limit));
@@ -154,7 +157,7 @@ impl TableIntake<'_> {
                     for next_row in key_order.next_after(&row) {
                         running.push(self.record(next_row, &lane.work, &limit));
                     }
-                    running.push(self.acknowledge(*row, offset));
+                    running.push(self.acknowledge(*row, offset, &cipher));
                 }
                 Ok(Ok(Stage::Acknowledged(receipt))) => {
                     check.acknowledged(receipt);
@@ -171,7 +174,7 @@ impl TableIntake<'_> {
             while let Some(stage) = running.next().await {
                 match stage {
                     Ok(Stage::Recorded(row, offset)) => {
-                        running.push(self.acknowledge(*row, offset))
+                        running.push(self.acknowledge(*row, offset, &cipher))
                     }
                     Ok(Stage::Acknowledged(receipt)) => check.acknowledged(receipt),
                     Err(_) => {}
@@ -208,10 +211,11 @@ impl TableIntake<'_> {
     }
 
     /// Tells the table that the journal has recorded `row` at `offset` or before.
-    fn acknowledge(&self, row: CommandRow, offset: Offset) -> StageFuture<'_> {
+    fn acknowledge<'a>(&'a self, row: CommandRow, offset: Offset, cipher: &'a RowCipher<'_>) -> StageFuture<'a> {
         Box::pin(async move {
+            let encrypted = cipher.encrypt(&row.message.body)?;
             let receipt =
-                with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0)).await?;
+                with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0, encrypted)).await?;
             Ok(Stage::Acknowledged(receipt))
         })
     }
