@@ -139,7 +139,8 @@ pub type CommandRows = BoxStream<'static, Result<CommandRow, Unavailable>>;
 
 /// Acknowledges a row that the journal has recorded at this offset or before. The text is the encrypted body, in ASCII,
 /// which may be larger than a sender's. Returns a *receipt*, a number that grows with later acknowledgements.
-pub type Acknowledge = Box<dyn FnOnce(u64, Option<String>) -> BoxFuture<'static, Result<u64, Unavailable>> + Send>;
+pub type Acknowledge =
+    Box<dyn FnOnce(u64, Option<String>) -> BoxFuture<'static, Result<u64, Unavailable>> + Send>;
 
 /// A row of a [`CommandTable`].
 pub struct CommandRow {

@@ -87,7 +87,9 @@ impl CommandTable for PostgresCommands {
         consumer: &'a Consumer,
         open_for: Duration,
     ) -> BoxFuture<'a, Result<(), Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.clean(open_for, self.cleans_steps).await })
+        Box::pin(async move {
+            Table::connect(self, consumer).await?.clean(open_for, self.cleans_steps).await
+        })
     }
 
     fn waiting<'a>(

@@ -112,8 +112,12 @@ struct ReadRow {
 }
 
 impl Progress {
-    pub(super) const START: Self =
-        Self { snapshot: String::new(), unread_from: Some(i64::MIN), waiting: WaitingKeys::NONE, newest_step: None };
+    pub(super) const START: Self = Self {
+        snapshot: String::new(),
+        unread_from: Some(i64::MIN),
+        waiting: WaitingKeys::NONE,
+        newest_step: None,
+    };
 
     pub(super) fn has_backlog(&self) -> bool {
         self.unread_from.is_some()
@@ -187,7 +191,11 @@ impl Table {
     }
 
     /// A receipt is the time of rows in `catga.taken`, in microseconds. It proves nothing once they may be cleaned.
-    pub(super) async fn history(&self, receipt: u64, step: &str) -> Result<TableHistory, Unavailable> {
+    pub(super) async fn history(
+        &self,
+        receipt: u64,
+        step: &str,
+    ) -> Result<TableHistory, Unavailable> {
         let inbox = &self.inbox;
         let identity = write_back::identity("catga.commands");
         let note = write_back::last_note(self.journal.cast_unsigned());
@@ -338,7 +346,11 @@ impl Table {
 
     /// Several applications may share the database. So a step goes only if all have reported later work, and each
     /// inbox cleans its own commands, since another may wait for a restore.
-    pub(super) async fn clean(&self, open_for: Duration, cleans_steps: bool) -> Result<(), Unavailable> {
+    pub(super) async fn clean(
+        &self,
+        open_for: Duration,
+        cleans_steps: bool,
+    ) -> Result<(), Unavailable> {
         let (Self { inbox, journal, .. }, seconds) = (self, open_for.as_secs());
         let report = format!(
             "update catga.inboxes set open_since = now() - {seconds} * interval '1 second' where journal = {journal}"

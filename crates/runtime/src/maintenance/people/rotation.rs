@@ -16,7 +16,9 @@ use super::root_key_check::CHECK_PERSON;
 use crate::base::error_texts::ANY_PERSON;
 use crate::command::Commands;
 use crate::command::commit::Writes;
-use crate::command::people::keys::{ADDED, FAILED_MESSAGE_PREFIX, OF_ERASED_SUFFIX, RecordedPerson, key_record, person_of};
+use crate::command::people::keys::{
+    ADDED, FAILED_MESSAGE_PREFIX, OF_ERASED_SUFFIX, RecordedPerson, key_record, person_of,
+};
 use crate::maintenance::own_effect;
 use crate::subscribers::bridges::inbox::failed_message::FailedMessage;
 use crate::subscribers::cursors::cursor::EventPosition;

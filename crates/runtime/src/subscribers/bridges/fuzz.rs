@@ -55,7 +55,8 @@ fn encrypted_rows_round_trip_or_are_rejected() {
         let mut choices = Choices::new(input);
         let key = choices.bytes(60).to_vec();
         let body = choices.bytes(100).to_vec();
-        let stored = format!("encrypted {}.{}", BASE64_STANDARD.encode(&key), BASE64_STANDARD.encode(&body));
+        let stored =
+            format!("encrypted {}.{}", BASE64_STANDARD.encode(&key), BASE64_STANDARD.encode(&body));
         let mut stored = stored.into_bytes();
         assert_eq!(row_cipher::parse(&stored), Some((key, body)));
 

@@ -108,7 +108,14 @@ impl Seen {
 impl<'a> DatabaseCheck<'a> {
     pub(super) fn new(commands: &'a Commands, table: &'a dyn CommandTable, inbox: &str) -> Self {
         let key = StreamName::from_stored([PREFIX, inbox].concat());
-        Self { commands, table, key, receipt: AtomicU64::new(0), has_new_receipt: Notify::new(), newest_step: Mutex::default() }
+        Self {
+            commands,
+            table,
+            key,
+            receipt: AtomicU64::new(0),
+            has_new_receipt: Notify::new(),
+            newest_step: Mutex::default(),
+        }
     }
 
     /// Holds the journal, and fails, unless the database continues what the inbox has seen.

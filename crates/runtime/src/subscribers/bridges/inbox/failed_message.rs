@@ -21,7 +21,8 @@ use crate::base::error_texts::shortened;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::people::keys::{
-    FAILED_MESSAGE_PREFIX, OF_ERASED_SUFFIX, RecordedPerson, key_record, people_added, person_erased,
+    FAILED_MESSAGE_PREFIX, OF_ERASED_SUFFIX, RecordedPerson, key_record, people_added,
+    person_erased,
 };
 
 /// The name of the event that keeps a failed message.
@@ -108,7 +109,11 @@ enum Body {
 impl FailedMessage {
     /// Encrypts the body with a new key, if the node has root keys. Returns the writes that record the new key, which
     /// must be committed with the event. `is_of_erased` says that the message names a person who is erased already.
-    pub(super) fn encrypt(&mut self, commands: &Commands, is_of_erased: bool) -> Result<Writes, Fault> {
+    pub(super) fn encrypt(
+        &mut self,
+        commands: &Commands,
+        is_of_erased: bool,
+    ) -> Result<Writes, Fault> {
         let Ok(cipher) = commands.people.person_cipher() else { return Ok(Writes::default()) };
         let Some(message) = &mut self.message else { return Ok(Writes::default()) };
 

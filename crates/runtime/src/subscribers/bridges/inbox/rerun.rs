@@ -72,7 +72,9 @@ impl DeadLetterRerun<'_> {
             }
             (None, None) => {
                 let why = format!(
-                    "the message was too large to keep, or has a password; discard it: {}", failed.error);
+                    "the message was too large to keep, or has a password; discard it: {}",
+                    failed.error
+                );
                 return Err(WorkError::plain(why));
             }
         }

@@ -80,7 +80,8 @@ impl TableIntake<'_> {
                 break;
             }
         }
-        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await {
+        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await
+        {
             tracing::debug!(%fault, inbox, "cannot record the last acknowledgement");
         }
     }
@@ -211,11 +212,17 @@ impl TableIntake<'_> {
     }
 
     /// Tells the table that the journal has recorded `row` at `offset` or before.
-    fn acknowledge<'a>(&'a self, row: CommandRow, offset: Offset, cipher: &'a RowCipher<'_>) -> StageFuture<'a> {
+    fn acknowledge<'a>(
+        &'a self,
+        row: CommandRow,
+        offset: Offset,
+        cipher: &'a RowCipher<'_>,
+    ) -> StageFuture<'a> {
         Box::pin(async move {
             let encrypted = cipher.encrypt(&row.message.body)?;
             let receipt =
-                with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0, encrypted)).await?;
+                with_call_timeout(self.intake.host(), (row.acknowledge)(offset.0, encrypted))
+                    .await?;
             Ok(Stage::Acknowledged(receipt))
         })
     }
