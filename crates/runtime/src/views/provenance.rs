@@ -33,7 +33,7 @@ mod statements;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::catch_unwind;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use catga_core::{
@@ -91,6 +91,8 @@ pub(crate) struct Provenance {
     excused_upto: AtomicU64,
     /// True if this node has a former state of the view that this release cannot continue, as of another version.
     has_former: AtomicBool,
+    /// The highest version of such a state.
+    former_version: AtomicU32,
     /// True if that state has the view's own version, and this release cannot decode it.
     is_former_undecodable: AtomicBool,
 }
@@ -128,6 +130,7 @@ macro_rules! provenance {
             waived_lack: OnceLock::new(),
             excused_upto: AtomicU64::new(0),
             has_former: AtomicBool::new(false),
+            former_version: AtomicU32::new(0),
             is_former_undecodable: AtomicBool::new(false),
         }
     }};
@@ -155,14 +158,15 @@ impl Provenance {
         self.kind == "table"
     }
 
-    /// Notes that this node has a former state of the view that this release cannot continue.
-    pub(crate) fn note_former(&self) {
+    /// Notes that this node has a former state of the view in `version`, which this release cannot continue.
+    pub(crate) fn note_former(&self, version: u32) {
+        self.former_version.fetch_max(version, Ordering::Relaxed);
         self.has_former.store(true, Ordering::Relaxed);
     }
 
     /// As [`note_former`](Self::note_former), for a checkpoint of this version that this release cannot decode.
     pub(crate) fn note_undecodable(&self) {
-        self.note_former();
+        self.note_former(self.version);
         self.is_former_undecodable.store(true, Ordering::Relaxed);
     }
 

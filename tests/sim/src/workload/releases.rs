@@ -3,7 +3,7 @@
 //! | | first | second |
 //! |---|---|---|
 //! | the amount of a payment, in its command and its event | euros | cents, in version 2 |
-//! | the projection and the table | version 1 | version 2; each accepts that it begins without forgotten events |
+//! | the projection and the table | version 1; each also accepts a rollback | version 2; each accepts that it begins without forgotten events |
 //! | the subscriber that mails | `mail` | `letters` |
 //! | the subscriber with a `Tx` | `tally` | `counts` |
 //! | the subscriber of payments | none | `receipts` |

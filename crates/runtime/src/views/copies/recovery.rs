@@ -120,14 +120,14 @@ impl Recovery {
         for files in &self.projections {
             let reader = files.clone();
             let dir = dir.to_owned();
-            let read = async move { Ok(reader.has_other_version_in(&dir)) };
-            if on_thread(host, Box::pin(read)).await.unwrap_or(false) {
-                files.provenance().note_former();
+            let read = async move { Ok(reader.other_version_in(&dir)) };
+            if let Ok(Some(version)) = on_thread(host, Box::pin(read)).await {
+                files.provenance().note_former(version);
             }
         }
         for file in &self.tables {
-            if restored.iter().any(|name| file.is_other_version(name)) {
-                file.provenance().note_former();
+            for version in restored.iter().filter_map(|name| file.other_version_of(name)) {
+                file.provenance().note_former(version);
             }
         }
     }

@@ -94,14 +94,15 @@ impl ProjectionFiles {
         Ok((proof, checkpoint))
     }
 
-    /// True if `dir` has a checkpoint of another version of this projection. Blocks.
-    pub(crate) fn has_other_version_in(&self, dir: &Path) -> bool {
+    /// The version of this projection's checkpoint in `dir`, if that is another version. Blocks.
+    pub(crate) fn other_version_in(&self, dir: &Path) -> Option<u32> {
         let store = self.store_in(dir);
         let mut key = self.key();
         if let Err(ReadError::OtherIncarnation(incarnation)) = store.open(&key) {
             key.incarnation = incarnation;
         }
-        matches!(store.open(&key), Err(ReadError::OtherVersion(_)))
+        let Err(ReadError::OtherVersion(version)) = store.open(&key) else { return None };
+        Some(version)
     }
 
     /// Checks that `store` has an intact checkpoint with a proof.

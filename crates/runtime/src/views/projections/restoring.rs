@@ -91,8 +91,8 @@ pub(super) async fn restore(
     build: Option<u64>,
 ) -> Result<Option<RestoredCheckpoint>, StartFault> {
     let projection = key.projection;
-    if let Err(ReadError::OtherVersion(_)) = files.checkpoint {
-        provenance.note_former();
+    if let Err(ReadError::OtherVersion(version)) = files.checkpoint {
+        provenance.note_former(version);
     }
     let Some(state) = state_or_log(files.checkpoint, key) else { return Ok(None) };
     let offset = state.offset;

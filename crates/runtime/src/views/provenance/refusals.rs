@@ -49,21 +49,36 @@ impl Provenance {
     }
 
     pub(crate) fn refusal_of_fresh_start(&self) -> StartFault {
+        let version = self.version;
+        let accept = how_to_accept(&self.id_of_fresh_start());
+        if let Some(newer) = self.newer_version() {
+            return self.refusal(format!(
+                "would lack forgotten events, since this release goes back from its version {newer} to {version}. \
+                 Run a release with version {newer}. To lose those events for good, {accept}"
+            ));
+        }
         self.refusal(format!(
-            "would lack forgotten events, since this release must fold its version {} from the first event. Keep \
-             the former read model as it was, or write `needs_forgotten = false` in its attribute if it is right \
-             without those events. To lose them for good, {}",
-            self.version,
-            how_to_accept(&self.id_of_fresh_start())
+            "would lack forgotten events, since this release must fold its version {version} from the first event. \
+             Keep the former read model as it was, or write `needs_forgotten = false` in its attribute if it is \
+             right without those events. To lose them for good, {accept}"
         ))
+    }
+
+    /// The version from which this release rolls the view back, if it does.
+    fn newer_version(&self) -> Option<u32> {
+        let former = self.former_version.load(Ordering::Relaxed);
+        (former > self.version).then_some(former)
     }
 
     /// Programs write this id, so no release may compute it differently.
     fn id_of_fresh_start(&self) -> String {
-        let view = format!("{} {} {}", self.kind, self.name, self.version);
+        let mut view = format!("{} {} {}", self.kind, self.name, self.version);
         // The attribute may still have the id with which this version began. That must not cover a second loss.
         if self.is_former_undecodable.load(Ordering::Relaxed) {
             return self.id_of(&format!("{view} cannot decode its checkpoint"));
+        }
+        if let Some(newer) = self.newer_version() {
+            view = format!("{view} after {newer}");
         }
         format!("{:08x}", payload_hash(view.as_bytes()) >> 32)
     }

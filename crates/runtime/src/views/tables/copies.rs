@@ -58,11 +58,12 @@ impl TableFile {
         open(tables, &self.backend, host, supervisor, limits, location).await
     }
 
-    /// True if `file` is the name of a copy of another version of this table.
-    pub(crate) fn is_other_version(&self, file: &str) -> bool {
-        let table = file.strip_suffix(".db").and_then(|stem| stem.rsplit_once('.'));
-        table.is_some_and(|(name, _)| name == self.table.definition.name)
-            && file != self.file_name()
+    /// The version in the name `file`, if that is a copy of another version of this table.
+    pub(crate) fn other_version_of(&self, file: &str) -> Option<u32> {
+        let definition = &self.table.definition;
+        let (name, version) = file.strip_suffix(".db")?.rsplit_once('.')?;
+        let version: u32 = version.parse().ok()?;
+        (name == definition.name && version != definition.version).then_some(version)
     }
 
     fn place(&self) -> TablePlace {

@@ -180,7 +180,7 @@ async fn open_one(
         if stored.version == place.version {
             place.rebuild = place.rebuild.max(stored.rebuild);
         } else {
-            table.provenance.note_former();
+            table.provenance.note_former(stored.version);
         }
     }
     table.rebuild.store(place.rebuild, Ordering::Relaxed);

@@ -22,6 +22,8 @@ totals! {
     Second(name = "total", version = 2)
     Renamed(name = "sum", version = 1)
     Accepted(name = "total", version = 2, accept = "d8337ab8")
+    Third(name = "total", version = 3, accept = "ac0f701a")
+    RolledBack(name = "total", version = 2, accept = "f83dc41d")
     WithoutForgotten(name = "total", version = 2, needs_forgotten = false)
 }
 
@@ -67,6 +69,21 @@ fn an_accepted_loss_is_served_and_does_not_excuse_a_later_one() {
         assert_eq!(release::<Second>(&host, &[], |it| it.0).await, (2, vec![]));
         host.disk().flip_bit("/data/views/total.view", 60).expect("a checkpoint");
         assert_eq!(release::<Accepted>(&host, &[], |it| it.0).await, (0, vec!["view-incomplete"]));
+    });
+}
+
+#[test]
+fn the_id_of_a_version_does_not_cover_a_rollback_to_it() {
+    run(1, async |host| {
+        release::<First>(&host, FORGETTING, |total| total.0).await;
+        release::<Accepted>(&host, &[], |total| total.0).await;
+        release::<Third>(&host, &[BeginAgain, Fill(1)], |total| total.0).await;
+
+        let why = refusal::<Accepted>(&host).await;
+        assert!(why.contains("goes back from its version 3 to 2"), "{why}");
+        assert!(why.contains("CATGA_ACCEPT=f83dc41d"), "{why}");
+        assert_eq!(release::<Third>(&host, &[], |total| total.0).await, (3, vec![]));
+        assert_eq!(release::<RolledBack>(&host, &[], |total| total.0).await, (1, vec![]));
     });
 }
 

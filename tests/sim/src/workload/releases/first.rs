@@ -36,7 +36,7 @@ impl Wallet {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Totals(Sums);
 
-#[projection(name = "sums", version = 1, accept = "52452ba2")]
+#[projection(name = "sums", version = 1, accept = "52452ba2 fcee31bf")]
 impl Totals {
     fn changed(&mut self, event: &Changed) {
         self.0.add(event.account, event.moved_cents());
@@ -49,7 +49,7 @@ impl Totals {
 
 pub(crate) struct Entries;
 
-#[table(name = "entries", version = 1, schema = "entries.sql", accept = "47fa545d")]
+#[table(name = "entries", version = 1, schema = "entries.sql", accept = "47fa545d adf4e79f")]
 impl Entries {
     fn changed(event: &Changed) -> Rows {
         insert(event.token, event.account, event.moved_cents())
