@@ -285,3 +285,58 @@ async fn a_change_by_another_program_is_a_finding() {
         sell(&started, &mut fastrand::Rng::with_seed(7)).await;
     }
 }
+
+/// [`Sales`] with the same version, and a fold that counts each sale as ten pieces.
+struct SalesInTens;
+
+#[table(
+    name = "sales",
+    version = 1,
+    schema = "create table sales (sku text primary key, pieces integer not null, cents bigint not null)"
+)]
+impl SalesInTens {
+    fn sold(event: &Sold) -> Rows {
+        rows!(
+            "insert into sales values ($1, 10, $2) on conflict (sku) do update \
+             set pieces = sales.pieces + 10, cents = sales.cents + excluded.cents",
+            event.sku,
+            event.cents
+        )
+    }
+}
+
+struct ShopInTens(Table<SalesInTens>);
+
+#[service]
+impl ShopInTens {
+    async fn sell(&self, cmd: Sell, tx: &mut Tx) -> Answer<()> {
+        for cents in cmd.cents {
+            tx.append(Sold { sku: cmd.sku.clone(), cents });
+        }
+        Ok(())
+    }
+
+    async fn all(&self, _query: GetSales) -> Answer<Vec<Sale>> {
+        Ok(self.0.rows("select sku, pieces, cents from sales order by sku", ()).await?)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_changed_fold_rebuilds_the_table_beside_the_one_that_the_former_release_reads() {
+    let server = catga_servers::Postgres::start(&[]).expect("a server");
+    let log = SharedLog::new(&NAMES);
+    let former = start(&server.url(), &log, 0).await;
+    former.send(Sell { sku: "tea".to_owned(), cents: vec![3, 4] }).await.expect("sold");
+
+    log.elect(Some(1));
+    let changed = Catga::builder().service(|n| ShopInTens(n.table()));
+    let changed = changed.tables(Postgres::new(server.url())).name(NAMES[1]);
+    let changed = changed.backend(Member { log: log.clone(), node: 1 }).start().await;
+    let changed = changed.expect("starts");
+    changed.send(Sell { sku: "tea".to_owned(), cents: vec![5] }).await.expect("sold");
+
+    for (node, pieces) in [(&changed, 30), (&former, 3)] {
+        let rows = node.ask(GetSales {}).after(changed.position()).await;
+        assert_eq!(rows, Ok(vec![("tea".to_owned(), pieces, 12)]));
+    }
+}

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once, OnceLock};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use catga::prelude::*;
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::Host;
 use catga_sqlite::Sqlite;
-use catga_testkit::{VirtualHost, run};
+use catga_testkit::{SkippingHost, VirtualHost, run};
 use catga_tests::copy_dir;
 
 #[derive(Event, Serialize, Deserialize)]
@@ -48,6 +48,15 @@ fn vat(article: u32) -> f64 {
     }
 }
 
+static SLOW_HOST: OnceLock<SkippingHost> = OnceLock::new();
+
+/// Its first call takes 15 s on [`SLOW_HOST`].
+fn slow_reduced_vat(article: u32) -> f64 {
+    static DELAY: Once = Once::new();
+    DELAY.call_once(|| SLOW_HOST.wait().skip(Duration::from_secs(15)));
+    if article == BOOK { 7.0 } else { 19.0 }
+}
+
 macro_rules! taxes {
     ($($table:ident $module:ident $vat:expr;)*) => {$(
         mod $module {
@@ -70,6 +79,7 @@ macro_rules! taxes {
 
 taxes! {
     Taxes usual super::vat;
+    SlowTaxes slow super::slow_reduced_vat;
     ReducedTaxes reduced |article| if article == super::BOOK { 7.0 } else { 19.0 };
 }
 
@@ -243,6 +253,18 @@ async fn the_stored_digest_of_statements_is_readable() {
         shop::<Taxes>().data_dir(data(same.path())).start().await.expect("starts").shutdown().await;
         assert_eq!(lowest_rates(&same.path().join("tables")), [19.0]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_waits_for_a_slow_check_of_the_statements() {
+    let host = SLOW_HOST.get_or_init(SkippingHost::current).clone();
+    let dir = tempfile::tempdir().expect("a directory");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/statement-ranges");
+    copy_dir(&golden, dir.path());
+    let data = catga::DataDir::new(dir.path()).segment_bytes(4096);
+    let builder = shop::<SlowTaxes>().host(Arc::new(host)).data_dir(data);
+    builder.start().await.expect("starts").shutdown().await;
+    assert_eq!(lowest_rates(&dir.path().join("tables")), [19.0, 7.0]);
 }
 
 #[test]

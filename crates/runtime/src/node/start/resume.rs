@@ -2,7 +2,6 @@
 //! each continues where it has stopped.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga_core::Offset;
 use catga_host::Task;
@@ -21,9 +20,6 @@ use crate::views::projections;
 use crate::views::stored_view::StoredView;
 use crate::views::tables::{Judgement, open_rebuild};
 use crate::{StartError, ViewStore};
-
-/// How long a start waits for the audits which show whether a new executable makes the stored rows of its tables.
-const AUDIT_WAIT: Duration = Duration::from_secs(1);
 
 /// What the launch needs from the earlier stages.
 pub(super) struct Resumed {
@@ -141,10 +137,11 @@ impl Starting {
             }
         }
 
-        let audit_until = self.host.now() + AUDIT_WAIT;
+        let node = &*commands.node;
         let mut judgements = Vec::new();
         for table in &mut self.assembly.table_projectors {
-            match table.judge(commands, audit_until).await {
+            let judging = table.judge(commands);
+            match without_leading(judging, &*node.host, &node.name, node.peers.as_deref()).await {
                 Ok(judgement) => judgements.push(judgement),
                 Err(fault) => faults.push(fault),
             }

@@ -2,24 +2,22 @@
 //!
 //! A hash of the folds' source code misses some changes, such as an edit to a function that a fold calls. So each
 //! transaction adds its statements to a digest. The digest is stored in the table's *proof*, the record of which
-//! journal and which code produced the rows. When another executable starts, a background task computes the digest
-//! again from the history, without the database. If the start can wait for that task, a difference makes it rebuild
-//! the table. A later difference makes the table incomplete, so that its reads fail until the next start.
+//! journal and which code produced the rows. When another executable starts, it computes the digest again
+//! from the history, without the database. The start waits for that, and a difference makes it rebuild the table.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga_core::{Fault, Offset, RecordedEvent};
 use catga_host::{AbortOnDrop, timeout};
 use catga_journal::Filter;
 use tokio::sync::oneshot;
 
-use super::TableState;
 use super::fold_runner::fold_unsupervised;
 use super::projector::PAGE;
 use super::requests::Request;
 use super::transaction::Transaction;
+use super::{PROGRESS_INTERVAL, TableState};
 use crate::base::race::yield_now;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
@@ -29,7 +27,7 @@ use crate::views::provenance::{Doubt, Proof, StatementDigest, StatementRanges};
 /// it may be chance, as when a value depends on the order of a `HashMap`.
 const RUNS_TO_DIFFER: usize = 24;
 
-/// Keeps the digest of the statements that are in the database, and starts the check of that digest.
+/// Keeps the digest of the statements that are in the database, and checks that digest at the start.
 #[derive(Default)]
 pub(super) struct Audit {
     digest: StatementRanges,
@@ -40,10 +38,6 @@ pub(super) struct Audit {
     /// - `Some(0)`: no single one is known to, as when several have written.
     /// - `None`: the digest has only just begun, so the next executable that writes will be the one.
     build: Option<u64>,
-    /// Receives the result of the running check: true if the check has found a difference.
-    check_result: Option<oneshot::Receiver<bool>>,
-    /// True if another node has written since the check began. The check does not cover that node's statements.
-    has_other_writer: bool,
 }
 
 /// What the proof of a transaction says about the table's statements.
@@ -73,61 +67,51 @@ impl Audit {
         }
     }
 
-    /// Records that another node has written, and has stored `proof`.
-    ///
-    /// If that node has other folds, this removes the digest from `proof`, so that a new digest begins. Nothing needs
-    /// to be reported here: nodes with other folds share a table only if the change was accepted.
-    pub(super) fn follow(&mut self, proof: &mut Proof, table: &TableState) {
-        self.has_other_writer = true;
+    /// Removes the digest from the `proof` of another node that has other folds, so that a new digest begins. Nothing
+    /// needs to be reported here: nodes with other folds share a table only if the change was accepted.
+    pub(super) fn follow(proof: &mut Proof, table: &TableState) {
         if !table.provenance.has_folds_of(proof) {
             proof.statements = None;
         }
     }
 
-    /// Runs the check for a table that is not resumed yet, and gives up when the host's clock shows `until`. If the
-    /// statements are the same, notes in `proof` that this executable makes them.
+    /// Runs the check for a table that is not resumed yet. If the statements are the same, notes in `proof` that this
+    /// executable makes them.
     pub(super) async fn at_start(
         &mut self,
         position: Offset,
         proof: &mut Proof,
         table: &Arc<TableState>,
         commands: &Arc<Commands>,
-        until: Duration,
     ) -> Option<Doubt> {
         let host = &*commands.node.host;
         self.move_to(position, Some(proof));
         let check = self.check(table, commands)?;
 
-        let (sender, result) = oneshot::channel();
+        let name = table.definition.name;
+        let (sender, mut result) = oneshot::channel();
+        // The folds occupy their thread between two awaits.
         let run = async move { drop(sender.send(check.difference().await)) };
-        let _task = AbortOnDrop(host.spawn_behind("refold", Box::pin(run)));
-        let Ok(Ok(Ok(difference))) = timeout(host, until.saturating_sub(host.now()), result).await
-        else {
-            return None;
+        let _task = AbortOnDrop(host.spawn_thread("refold", Box::pin(run)));
+        let checked = loop {
+            if let Ok(checked) = timeout(host, PROGRESS_INTERVAL, &mut result).await {
+                break checked.ok()?;
+            }
+            tracing::info!(table = name, "checking the statements of a table before the node is ready");
         };
+        let difference = match checked {
+            Ok(difference) => difference,
+            Err(error) => {
+                tracing::warn!(table = name, %error, "cannot check the statements of a table; the next start tries again");
+                return None;
+            }
+        };
+
         if difference.is_none() {
             proof.build = host.executable_hash();
             table.require_position(position.next());
         }
         difference.map(|difference| Doubt::OtherStatements { difference })
-    }
-
-    /// Starts the check in the background, unless the start has completed it.
-    ///
-    /// A table with dead letters (failed effects) is not checked. Its digest lacks the statements of those effects, and
-    /// of the effects that wait behind them.
-    pub(super) fn start(
-        &mut self,
-        table: &Arc<TableState>,
-        commands: &Arc<Commands>,
-    ) -> Option<AbortOnDrop> {
-        if table.dead_letters().complete_upto().is_some() {
-            return None;
-        }
-        let check = self.check(table, commands)?;
-        let (sender, receiver) = oneshot::channel();
-        self.check_result = Some(receiver);
-        Some(AbortOnDrop(commands.node.host.spawn_behind("refold", Box::pin(check.run(sender)))))
     }
 
     /// The check of the digest, if some of the stored statements came from another executable.
@@ -142,25 +126,11 @@ impl Audit {
     }
 
     /// Returns the digest with the statements of `transaction` added. `own_build` is the hash of this executable.
-    ///
-    /// This also collects the result of a finished background check. If that check has found a difference, the digest
-    /// begins anew, and only the table's provenance still knows of the difference. So call this first and build the
-    /// proof afterwards.
     pub(super) fn statements_with(
-        &mut self,
+        &self,
         transaction: &Transaction<'_>,
         own_build: Option<u64>,
     ) -> AuditedStatements {
-        let result = self.check_result.as_mut().and_then(|receiver| receiver.try_recv().ok());
-        if let Some(differs) = result {
-            if differs {
-                // Begin a new digest, so that the same change is not reported again. The proof keeps the lack.
-                self.move_to(self.upto, None);
-            } else if !self.has_other_writer {
-                self.build = own_build;
-            }
-        }
-
         // Work on a copy of the digest, since the transaction may still fail.
         let mut digest = self.digest.clone();
         let mut newest_effect = self.upto;
@@ -178,7 +148,7 @@ impl Audit {
     }
 }
 
-/// The background task that folds the history again, and compares the statements with a stored digest.
+/// The task that folds the history again, and compares the statements with a stored digest.
 struct Check {
     table: Arc<TableState>,
     commands: Arc<Commands>,
@@ -189,34 +159,6 @@ struct Check {
 }
 
 impl Check {
-    /// Runs the check. On a difference, marks the table as incomplete and then sends true to `result`.
-    ///
-    /// The folds occupy the thread between two awaits, so this must run on a thread of its own.
-    async fn run(self, result: oneshot::Sender<bool>) {
-        match self.difference().await {
-            Ok(difference) => {
-                let provenance = &self.table.provenance;
-                if let Some(key) =
-                    difference.map(|difference| Doubt::OtherStatements { difference }.key())
-                    && !provenance.accepts(&key)
-                {
-                    provenance.set_lacks(format!(
-                        "the rows of this executable: {key}; restart the node to rebuild it"
-                    ));
-                }
-                let _ = result.send(difference.is_some());
-                // Make the next batch commit even if it changes no rows, so that it stores the result in the proof.
-                self.table.require_position(self.table.stored().next());
-            }
-            Err(error) => {
-                tracing::warn!(table = self.table.definition.name,
-                    %error,
-                    "cannot check the statements of a table; the next start tries again"
-                );
-            }
-        }
-    }
-
     /// Returns a number that identifies how this executable's statements differ from the stored ones. `None` if the
     /// statements are the same, or cannot be compared.
     async fn difference(&self) -> Result<Option<u64>, Fault> {

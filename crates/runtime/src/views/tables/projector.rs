@@ -119,9 +119,6 @@ impl TableProjector {
             return;
         }
 
-        // The audit checks that this executable folds old events into the same statements as before. If the start
-        // could not wait for it, it runs in the background, and is aborted when this function returns.
-        let _audit = self.audit.start(&self.table, &commands);
         let host = &*commands.node.host;
         let journal = &*commands.node.journal;
         let mut next_foreign_check = Duration::ZERO;

@@ -1,7 +1,6 @@
 //! Decides at the start whether a table continues from its rows, or is rebuilt beside them.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use catga_core::Offset;
 
@@ -22,8 +21,7 @@ pub(crate) enum Judgement {
 }
 
 impl TableProjector {
-    /// Checks where the rows came from, and writes nothing. It waits for the audit of a new executable until the
-    /// host's clock shows `audit_until`.
+    /// Checks where the rows came from, and writes nothing. For a new executable, this folds the table's history.
     ///
     /// The journal must have applied everything that was committed when the database was opened.
     ///
@@ -32,7 +30,6 @@ impl TableProjector {
     pub(crate) async fn judge(
         &mut self,
         commands: &Arc<Commands>,
-        audit_until: Duration,
     ) -> Result<Judgement, StartFault> {
         let journal = &*commands.node.journal;
         let table = self.table.clone();
@@ -52,7 +49,7 @@ impl TableProjector {
             Origin::OtherCode(doubt) => Some(doubt),
             Origin::Same => match proof {
                 Some(proof) if can_audit => {
-                    self.audit.at_start(position, proof, &table, commands, audit_until).await
+                    self.audit.at_start(position, proof, &table, commands).await
                 }
                 _ => None,
             },

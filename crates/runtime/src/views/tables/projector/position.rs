@@ -13,6 +13,7 @@ use catga_journal::Journal;
 use super::TableProjector;
 use crate::command::Commands;
 use crate::views::provenance::Proof;
+use crate::views::tables::audit::Audit;
 use crate::views::tables::notes::{HOW_TO_REBUILD, Notes};
 use crate::views::tables::stop::Setback;
 
@@ -76,7 +77,7 @@ impl TableProjector {
 
         let stored = self.table.stored();
         if let Some(proof) = &mut notes.proof {
-            self.audit.follow(proof, &self.table);
+            Audit::follow(proof, &self.table);
             self.table.provenance.check_writer(journal, (stored, position), proof).await?;
         }
         if position <= stored {

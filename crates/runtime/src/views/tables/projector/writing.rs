@@ -78,9 +78,6 @@ impl TableProjector {
             let synced = journal.sync_applied().await;
             synced.map_err(|fault| Setback::Outage(fault.to_string()))?;
 
-            // The audit checks in the background whether this executable's folds make the stored statements. Ask it
-            // before building the proof: if it has just found a difference, the proof must record that the rows may be
-            // wrong.
             let audited = self.audit.statements_with(&transaction, host.executable_hash());
             let mut proof = self.table.provenance.proof(journal, transaction.upto).await;
             complete_proof(&mut proof, audited, &transaction, self.rebuilt_upto);
