@@ -95,6 +95,7 @@ fn golden() -> Vec<PathBuf> {
         "held-jobs",
         "held-journal",
         "held-time",
+        "inbox-versions",
         "incidents",
         "index-names",
         "index-parts",

@@ -12,6 +12,7 @@
 //! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
 //! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
 //! 7. [`former_rule`] refuses a release that would skip events which it has read before the journal had a catalog.
+//! 8. [`inbox_versions`] tells an inbox that a message without a version may be for another release.
 
 mod added_tags;
 mod adoption;
@@ -19,6 +20,7 @@ mod comparison;
 mod declarations;
 mod differences;
 mod former_rule;
+mod inbox_versions;
 mod moves;
 mod reading;
 mod recording;
@@ -43,6 +45,7 @@ pub(crate) use self::added_tags::add_tags_to_recorded;
 pub(crate) use self::adoption::record_release;
 pub use self::comparison::Refusal;
 pub(crate) use self::declarations::{AnswerTypes, Declarations, Declared};
+pub(crate) use self::inbox_versions::InboxVersion;
 pub(crate) use self::moves::Moves;
 use self::recording::Pending;
 use self::seen::Seen;

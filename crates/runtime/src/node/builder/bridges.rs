@@ -59,6 +59,7 @@ impl Assembly {
         }
         inbox.check(&mut self.wiring.faults, &self.catalog);
         self.claim_bridge_name(inbox.name);
+        self.wiring.declared.inboxes.extend(inbox.versions());
         self.subscriptions.push(Subscription::of_inbox(inbox));
     }
 

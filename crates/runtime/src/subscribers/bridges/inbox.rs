@@ -163,8 +163,8 @@ impl Inbox {
     /// such as Spring's `__TypeId__`, needs [`map`](Self::map).
     ///
     /// A message with a value in a field that `C` lacks waits for a release that has the field, unless the inbox
-    /// [ignores such fields](Self::ignore_unknown_fields). A message of a higher version waits too. If `C` has a past
-    /// schema, a message without a version becomes a dead letter, unless the inbox [assumes one](Self::assume_version).
+    /// [ignores such fields](Self::ignore_unknown_fields). A message of a higher version waits too. If `C` has had another
+    /// version, a message without one becomes a dead letter, unless the inbox [assumes one](Self::assume_version).
     ///
     /// For a row of the program's own database, a past version is upcast. That fails if the command uses MessagePack,
     /// the default, and the past version has a `Uuid` or a map with numbers as keys. Decode such rows with `map` and
@@ -206,8 +206,8 @@ impl Inbox {
 
     /// Reads the messages of `C` that name no version as its `version`, also when their dead letters are retried.
     ///
-    /// By default such a message becomes a dead letter if `C` has a past schema, since an amount in euros looks like one
-    /// in cents.
+    /// By default such a message becomes a dead letter if `C` has a past schema, or another version in another release,
+    /// since an amount in euros looks like one in cents.
     pub fn assume_version<C: Command>(mut self, version: u32) -> Self {
         self.assumed_versions.insert(C::NAME, version);
         self

@@ -1,5 +1,6 @@
 //! An inbox gets a message that was written for another release of its command.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use catga::Builder;
@@ -72,6 +73,114 @@ fn message_without_a_version_is_a_dead_letter_until_the_inbox_assumes_one() {
         wait_until(&node, "it has run", async || cents.lock().len() == 3).await;
         assert_eq!(*cents.lock(), [600, 7, 500]);
     });
+}
+
+/// Declares a release with this version of `charge`, and no past schema.
+macro_rules! without_past {
+    ($release:ident, $version:tt) => {
+        mod $release {
+            use super::*;
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "charge", version = $version)]
+            pub(super) struct Charge {
+                amount: u64,
+            }
+
+            struct Payments(Cents);
+
+            #[service]
+            impl Payments {
+                async fn charge(&self, cmd: Charge, _tx: &mut Tx) -> Answer<()> {
+                    self.0.lock().push(cmd.amount);
+                    Ok(())
+                }
+            }
+
+            pub(super) fn payments(amounts: &Cents, inbox: Inbox) -> Builder {
+                let payments = Payments(amounts.clone());
+                Catga::builder().service(|_| payments).take(inbox.command::<Charge>())
+            }
+        }
+    };
+}
+
+without_past!(in_euros, 1);
+without_past!(in_cents, 2);
+
+#[test]
+fn former_release_reads_a_message_without_a_version_only_if_the_newer_one_assumes_that() {
+    catga_testkit::run(1, async |host| {
+        let amounts = Cents::default();
+        let queue = MemoryBroker::new().queue("in");
+        let inbox = || Inbox::new(IN, queue.clone());
+        queue.push(message("1", &json!({ "amount": 5 })));
+        run(&host, in_euros::payments(&amounts, inbox())).await.shutdown().await;
+        run(&host, payments(&amounts, inbox().command::<Charge>())).await.shutdown().await;
+
+        queue.push(message("2", &json!({ "amount": 600 })));
+        queue.push(in_version(1, "3", &json!({ "amount": 7 })));
+        let node = run(&host, in_euros::payments(&amounts, inbox())).await;
+        let letter = wait_until_letters(&node, IN, 1).await.remove(0);
+        assert!(letter.error.contains("another release has version 2"), "{letter:?}");
+        assert_eq!(*amounts.lock(), [5, 7]);
+        node.shutdown().await;
+
+        let assuming = inbox().command::<Charge>().assume_version::<Charge>(1);
+        run(&host, payments(&amounts, assuming)).await.shutdown().await;
+        queue.push(message("4", &json!({ "amount": 8 })));
+        let _node = run(&host, in_euros::payments(&amounts, inbox())).await;
+        assert_eq!(*amounts.lock(), [5, 7, 8]);
+    });
+}
+
+#[test]
+fn newer_release_without_a_past_schema_does_not_read_a_message_without_a_version() {
+    catga_testkit::run(1, async |host| {
+        let amounts = Cents::default();
+        let queue = MemoryBroker::new().queue("in");
+        let inbox = || Inbox::new(IN, queue.clone());
+        queue.push(message("1", &json!({ "amount": 5 })));
+        run(&host, in_euros::payments(&amounts, inbox())).await.shutdown().await;
+
+        queue.push(message("2", &json!({ "amount": 600 })));
+        let node = run(&host, in_cents::payments(&amounts, inbox())).await;
+        let letter = wait_until_letters(&node, IN, 1).await.remove(0);
+        assert!(letter.error.contains("another release has version 1"), "{letter:?}");
+        node.shutdown().await;
+
+        let assuming = inbox().assume_version::<in_cents::Charge>(2);
+        let node = run(&host, in_cents::payments(&amounts, assuming)).await;
+        retry(&node, IN, &letter).await;
+        wait_until(&node, "it has run", async || *amounts.lock() == [5, 600]).await;
+    });
+}
+
+/// `GOLDEN_INBOX_VERSIONS=DIR` writes such a directory.
+#[tokio::test]
+async fn the_stored_versions_of_an_inbox_are_readable() {
+    let amounts = Cents::default();
+    let queue = MemoryBroker::new().queue("in");
+    let inbox = || Inbox::new(IN, queue.clone());
+    let start = |builder: Builder, dir: &Path| {
+        builder.name("golden").data_dir(catga::DataDir::new(dir).segment_bytes(4096)).start()
+    };
+    let mut golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/inbox-versions");
+    if let Some(dir) = std::env::var_os("GOLDEN_INBOX_VERSIONS") {
+        golden = dir.into();
+        let newer = payments(&amounts, inbox().command::<Charge>());
+        let node = start(newer, &golden).await.expect("it starts");
+        node.send(Charge { amount: 1 }).await.expect("charged");
+        node.shutdown().await;
+    }
+
+    let dir = tempfile::tempdir().expect("a directory");
+    catga_tests::copy_dir(&golden, dir.path());
+    queue.push(message("1", &json!({ "amount": 600 })));
+    let node = start(in_euros::payments(&amounts, inbox()), dir.path()).await.expect("it starts");
+    let letter = wait_until_letters(&node, IN, 1).await.remove(0);
+    assert!(letter.error.contains("another release has version 2"), "{letter:?}");
+    node.shutdown().await;
 }
 
 #[test]

@@ -13,7 +13,7 @@ use catga_core::{
 };
 use serde::de::IgnoredAny;
 
-use super::Refusal;
+use super::{InboxVersion, Refusal};
 use super::stored::{StoredEntry, StoredRelease, event_hash};
 use super::used_types::UsedTypes;
 use crate::StartFault;
@@ -26,6 +26,7 @@ pub(crate) struct Declared {
     pub(crate) retired_aggregates: BTreeSet<&'static str>,
     /// The name of each unique or blind index, with the digits of a blind one.
     pub(crate) indexes: BTreeSet<(&'static str, Option<usize>)>,
+    pub(crate) inboxes: BTreeSet<InboxVersion>,
     /// If set, only the linked types in this Rust module belong to the program.
     pub(crate) module: Option<&'static str>,
     /// The types that cannot be stored beside the others, or not at all.
@@ -150,6 +151,7 @@ impl Declared {
         let named_events: BTreeSet<u32> = named.events.iter().flat_map(names_of).collect();
         let mut named_hashes: BTreeSet<u64> = named.events.iter().map(hash_of_event).collect();
         named_hashes.extend(self.indexes.iter().map(hash_of));
+        named_hashes.extend(self.inboxes.iter().map(hash_of));
         let answer_hashes: Vec<u64> = answers.values().map(hash_of_answers).collect();
         let retired = (&self.retired_events, &self.retired_aggregates);
         let id = hash_of(&(&parts, &linked.hashes, named_hashes, answer_hashes, retired));
@@ -158,6 +160,7 @@ impl Declared {
             parts: parts.into_iter().collect(),
             events: linked.names.union(&named_events).copied().collect(),
             named_events: named_events.into_iter().collect(),
+            inboxes: self.inboxes.iter().cloned().collect(),
         };
 
         let mut declarations = Declarations {

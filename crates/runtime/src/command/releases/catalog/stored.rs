@@ -15,6 +15,8 @@ use catga_engine::{RecordHead, RecordWrite};
 use catga_journal::Journal;
 use serde::{Deserialize, Serialize};
 
+use super::InboxVersion;
+
 const PREFIX: &str = "catga.agenda/catalog/";
 const ENTRIES: &str = "catga.agenda/catalog/entry/";
 const RELEASES: &str = "catga.agenda/catalog/release/";
@@ -102,6 +104,9 @@ pub struct StoredRelease {
     pub(super) events: Vec<u32>,
     /// Those of them that its builder names.
     pub(super) named_events: Vec<u32>,
+    /// The versions of the commands in its inboxes; sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) inboxes: Vec<InboxVersion>,
 }
 
 /// Stands for an event's name in an aggregate, so that the record of a release with many events stays small.

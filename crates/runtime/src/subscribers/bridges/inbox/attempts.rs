@@ -260,7 +260,7 @@ impl Intake<'_> {
     fn map(&self, message: &BrokerMessage, arrival: &Arrival<'_>) -> Option<MappedMessage> {
         // Tell the supervisor about the attempt first: a mapping is the program's code, and may crash the process.
         match arrival.work.begin(arrival.supervised_item("map", message)) {
-            Ok(_attempt) => self.target.inbox.map_message(message, &self.handlers.commands.node),
+            Ok(_attempt) => self.target.inbox.map_message(message, &self.handlers.commands),
             Err(crashed) => Some(MappedMessage {
                 command: Err(crashed.to_string()),
                 is_held: false,

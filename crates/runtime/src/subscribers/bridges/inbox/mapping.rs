@@ -15,9 +15,10 @@ use catga_core::{
 
 use super::Inbox;
 use super::tenant::check_tenant;
-use crate::base::context::NodeContext;
 use crate::base::failure_events::OwnJson;
 use crate::base::message_type::MessageType;
+use crate::command::Commands;
+use crate::command::releases::catalog::{InboxVersion, JournalCatalog};
 use crate::command::schemas::{CommandSchemas, unread_field};
 use crate::subscribers::bridges::MapError;
 use crate::subscribers::bridges::cloud_event::{self, type_of};
@@ -140,11 +141,11 @@ impl Inbox {
     pub(super) fn map_message(
         &self,
         message: &BrokerMessage,
-        node: &NodeContext,
+        commands: &Commands,
     ) -> Option<MappedMessage> {
-        let command = self.command_of(message).transpose()?;
+        let command = self.command_of(message, &commands.releases.catalog).transpose()?;
         let (tenant, checked) = match self.tenant_of(message) {
-            Ok(tenant) => (tenant.clone(), check_tenant(node, tenant.as_deref())),
+            Ok(tenant) => (tenant.clone(), check_tenant(&commands.node, tenant.as_deref())),
             Err(error) => (None, Err(error)),
         };
         let is_held = command.as_ref().is_err_and(|unmapped| unmapped.is_held);
@@ -155,7 +156,7 @@ impl Inbox {
 
     /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
     /// dead letter of the message.
-    fn command_of(&self, message: &BrokerMessage) -> Result<Option<EncodedCommand>, Unmapped> {
+    fn command_of(&self, message: &BrokerMessage, catalog: &JournalCatalog) -> Result<Option<EncodedCommand>, Unmapped> {
         // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
         // valid, so this one is invalid. Fail even with `ignore_others`: its type is unknown, so it might be a message
         // that the inbox wants.
@@ -176,7 +177,10 @@ impl Inbox {
         for mapping in &self.mappings {
             let has_type = message_type.map_or(takes_untyped, |name| name == mapping.command_name);
             let input = match mapping.kind {
-                MappingKind::ByType if has_type => typed_message,
+                MappingKind::ByType if has_type => {
+                    self.check_other_versions(typed_message, mapping, catalog)?;
+                    typed_message
+                }
                 MappingKind::ByType => continue,
                 MappingKind::Custom => message,
             };
@@ -222,17 +226,46 @@ impl Inbox {
         if !has_past() {
             return Ok(current);
         }
+        Err(self.without_version("the command has past versions").into())
+    }
 
+    /// Fails if `message` names no version, and the journal knows another version of its command.
+    fn check_other_versions(
+        &self,
+        message: &BrokerMessage,
+        mapping: &CommandMapping,
+        catalog: &JournalCatalog,
+    ) -> Result<(), String> {
+        let command = mapping.command_name;
+        if message.attribute(CommandRow::VERSION).is_some() || self.assumed_versions.contains_key(command) {
+            return Ok(());
+        }
+        let Some(other) = catalog.other_version(self.name, command, mapping.version) else { return Ok(()) };
+        Err(self.without_version(&format!("another release has version {other} of `{command}`")))
+    }
+
+    /// The error of a message without a version. `doubt` says why it may have another one than this release.
+    fn without_version(&self, doubt: &str) -> String {
         let source = if self.is_own_database {
             "pass `version` to `catga.send`".to_owned()
         } else {
             format!("let its producer set the attribute `{}`", CommandRow::VERSION)
         };
-        Err(format!(
-            "it has no version, and the command has past versions; {source}, or add `.assume_version::<C>(VERSION)` to \
-             the inbox and retry this dead letter"
+        format!(
+            "it has no version, and {doubt}; {source}, or add `.assume_version::<C>(VERSION)` to the inbox and retry \
+             this dead letter"
         )
-        .into())
+    }
+
+    /// What the record of this release says about the inbox.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = InboxVersion> {
+        let decoded = self.mappings.iter().filter(|mapping| !mapping.is_custom());
+        decoded.filter(|mapping| mapping.version > 1).map(|mapping| InboxVersion {
+            inbox: self.name.to_owned(),
+            command: mapping.command_name.to_owned(),
+            version: mapping.version,
+            assumed: self.assumed_versions.get(mapping.command_name).copied(),
+        })
     }
 
     /// Calls `map`, which may deserialize encrypted personal data only if the inbox trusts its source.

@@ -44,7 +44,7 @@ impl DeadLetterRerun<'_> {
                 let message = message.with_attributes_of_other_bindings().unwrap_or(message);
 
                 // If this release ignores the message, only `writes` are committed, below.
-                if let Some(mapped) = inbox.map_message(&message, &commands.node) {
+                if let Some(mapped) = inbox.map_message(&message, commands) {
                     let command = mapped.command.map_err(WorkError::plain)?;
                     let effect = MessageEffect {
                         handlers: self.handlers,
