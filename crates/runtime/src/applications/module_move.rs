@@ -32,12 +32,14 @@
 //! - [`start_checks`] notices at the start of a node that the program does not fit the journal, as when the monolith is
 //!   started on the new application's backup.
 //! - [`jobs`] lists the open sagas and sends, and marks or ends them.
+//! - [`moving_aggregates`] finds the aggregates that leave with the module.
 //! - [`event_use`] finds the events that one side should import from the other after the move.
 
 mod adoption;
 pub(crate) mod event_use;
 mod jobs;
 pub(crate) mod move_out;
+mod moving_aggregates;
 mod start_checks;
 
 pub(crate) use self::adoption::adopt;

@@ -203,15 +203,34 @@ fn a_hand_over_after_which_a_reader_would_miss_events_is_refused() {
                 Reports
             })
         };
-        let lacking = import(&this.calls, "orders").events::<(Charged,)>();
-        let lacking = this.start(reader(lacking), "/data").await;
-        let why = refusal(lacking.import("payments").hand_over("/backups", &[]).await);
-        assert!(why.contains("this application reads `pay.closed`"), "{why}");
-        lacking.shutdown().await;
+        let without_events = || import(&this.calls, "orders");
+        for lacking in [without_events(), without_events().events::<(Charged,)>()] {
+            let lacking = this.start(reader(lacking), "/data").await;
+            let why = refusal(lacking.import("payments").hand_over("/backups", &[]).await);
+            assert!(why.contains("this application reads `pay.closed`"), "{why}");
+            lacking.shutdown().await;
+        }
 
         let whole = import(&this.calls, "orders").events::<(Charged, Closed)>();
         let whole = this.start(reader(whole), "/data").await;
         whole.import("payments").hand_over("/backups", &[]).await.expect("handed over");
+    });
+}
+
+#[test]
+fn a_hand_over_passes_once_the_events_of_an_unimported_aggregate_are_declared_as_those_of_both() {
+    run(1, async |host| {
+        let (this, first) = Move::begin(&host, FLOW).await;
+        first.shutdown().await;
+        let reader = |import| orders(FLOW, import).aggregate::<Account>();
+        let silent = this.start(reader(import(&this.calls, "orders")), "/data").await;
+        let why = refusal(silent.import("payments").hand_over("/backups", &[]).await);
+        assert!(why.contains("`.recorded_by_both::<"), "{why}");
+        silent.shutdown().await;
+
+        let declared = import(&this.calls, "orders").recorded_by_both::<(Charged, Signed, Closed)>();
+        let declared = this.start(reader(declared), "/data").await;
+        declared.import("payments").hand_over("/backups", &[]).await.expect("handed over");
     });
 }
 

@@ -163,8 +163,8 @@ impl<C> Import<C> {
     }
 
     /// Declares that, after the move of a module, both applications record the events of the tuple `E`, and each reads
-    /// only its own. Without this, calls wait while one side reads such an event and only the other has recorded it.
-    /// Declare it in the application that the module has left.
+    /// only its own. Without this, calls wait while one side reads such an event and only the other has recorded it,
+    /// and the hand-over may be refused. Declare it in the application that the module has left.
     pub fn recorded_by_both<E: EventSet>(mut self) -> Self {
         E::visit(&mut self.options.recorded_by_both);
         self

@@ -12,7 +12,7 @@ use catga_host::BoxFuture;
 use catga_journal::Journal;
 
 use super::jobs::{OpenJob, OpenJobs};
-use super::{HandedOver, backup_name};
+use super::{HandedOver, backup_name, moving_aggregates};
 use crate::calls::{Calls, HandOverRecord, ImportRecord, Link};
 use crate::command::catalog::{Catalog, Handler};
 use crate::command::forward::{ReleaseAnswer, release_of};
@@ -102,7 +102,7 @@ pub(crate) fn move_out<'a>(
 async fn check_release(calls: &Calls, link: &Link) -> Result<(), BackupError> {
     check_members(calls).await?;
     check_other_imports(calls, link).await?;
-    check_read_events(calls, link)
+    check_read_events(calls, link).await
 }
 
 /// Creates the record of a move to `application` whose jobs have just been marked.
@@ -224,19 +224,30 @@ async fn check_other_imports(calls: &Calls, link: &Link) -> Result<(), BackupErr
     Ok(())
 }
 
-/// Fails if the program reads an event of a stream that moves, and does not import that event. This application can no
-/// longer append to such a stream, so the reader would never get another one.
-fn check_read_events(calls: &Calls, link: &Link) -> Result<(), BackupError> {
+/// Fails if the program reads an event of a stream that moves, and does not import that event. The reader would never
+/// get another one.
+async fn check_read_events(calls: &Calls, link: &Link) -> Result<(), BackupError> {
     let application = &link.application;
+    let moving = moving_aggregates::find(calls, application).await?;
     let uncopied = calls.links.uncopied_events(&calls.commands);
-    let moves =
-        |category: &&str| calls.node.copied.source_of(category) == Some(application.as_str());
-    for event in calls.commands.releases.catalog.used_events() {
-        if uncopied.contains(&event.name) && event.categories.first().is_some_and(moves) {
+    let events = calls.commands.releases.catalog.used_events();
+    for event in events.iter().filter(|event| uncopied.contains(&event.name)) {
+        let Some(&category) = event.categories.first() else { continue };
+        let name = event.name;
+        let why = format!(
+            "this application reads `{name}`, which only `{application}` would record; export and import it, or \
+             remove its readers"
+        );
+        let source = calls.node.copied.source_of(category);
+        if source == Some(application.as_str()) {
+            return Err(refused(why));
+        }
+
+        let is_of_both = link.recorded_by_both.iter().any(|names| names.contains(&name));
+        if source.is_none() && moving.contains(category) && !is_of_both {
             return Err(refused(format!(
-                "this application reads `{}`, which only `{application}` would record; export and import it, or \
-                 remove its readers",
-                event.name
+                "{why}. If this application records it too and needs only its own, add \
+                 `.recorded_by_both::<(…,)>()` to the import"
             )));
         }
     }

@@ -32,7 +32,7 @@ mod used_types;
 mod fuzz;
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -140,6 +140,18 @@ impl JournalCatalog {
     pub(crate) async fn is_new_release(&self) -> Result<bool, Fault> {
         let stored = self.current().await?;
         Ok(!stored.releases.is_empty() && !stored.knows(&self.declarations.release))
+    }
+
+    /// The requests whose handlers this release lacks, of the last release of its program that had any such handler.
+    pub(crate) async fn removed_handlers(&self) -> Result<BTreeSet<String>, Fault> {
+        let own = &self.declarations.release;
+        let removed_since = |earlier: &StoredRelease| -> BTreeSet<String> {
+            let parts = earlier.parts.iter().filter(|part| own.parts.binary_search(part).is_err());
+            parts.filter_map(|part| part.strip_prefix("handler/")).map(str::to_owned).collect()
+        };
+        let stored = self.current().await?;
+        let related = stored.releases.iter().rev().filter(|earlier| earlier.is_related_to(own));
+        Ok(related.map(removed_since).find(|removed| !removed.is_empty()).unwrap_or_default())
     }
 
     /// The catalog, as far as this node has applied the journal.
