@@ -169,9 +169,9 @@ findings! {
         /// The collector has refused the last batch of spans, or was away for five minutes. Check its address and the
         /// credentials in `OTEL_EXPORTER_OTLP_HEADERS`.
         SpansDropped = "spans-dropped" (), Cause, "The collector takes no spans of {node}";
-        /// Wait: the node [folds all events again](../reference/view-rules.md#a-new-executable), and serves the
-        /// checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. If the warning
-        /// asks for disk space, free that space.
+        /// A new executable [folds all events again](../reference/view-rules.md#a-new-executable), and the node serves
+        /// the checkpoint or the [former indexes](../reference/index-rules.md#a-new-executable) meanwhile. That ends by
+        /// itself, unless the warning asks for disk space, or names an event that the new code cannot fold.
         ViewRefolding = "view-refolding" (pub projection), Cause,
             "The projection {projection} is folded again on {node}";
     }
@@ -192,7 +192,9 @@ findings! {
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";
-        /// The read model [may be wrong](../reference/view-rules.md#where-a-view-came-from).
+        /// A rebuild might give another result: another program has changed the table, a dead letter was stored after
+        /// newer events, or an earlier release has left this warning. The read model is served until you
+        /// [rebuild or accept it](../reference/view-rules.md#where-a-view-came-from).
         ViewUnproven = "view-unproven" (projection, table), Cause, "A read model may be wrong on {node}";
     }
 }
