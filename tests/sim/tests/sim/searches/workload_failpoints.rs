@@ -65,4 +65,5 @@ searches! {
     detects_bucket_without_erasures: BucketWithoutErasures violates Completion;
     detects_failure_event_apart: FailureEventApart violates Reads;
     detects_owner_unchecked: OwnerUnchecked violates Tenants;
+    detects_event_read_in_part: EventReadInPart violates WholeValues;
 }
