@@ -228,7 +228,8 @@ fn a_hand_over_passes_once_the_events_of_an_unimported_aggregate_are_declared_as
         assert!(why.contains("`.recorded_by_both::<"), "{why}");
         silent.shutdown().await;
 
-        let declared = import(&this.calls, "orders").recorded_by_both::<(Charged, Signed, Closed)>();
+        let declared =
+            import(&this.calls, "orders").recorded_by_both::<(Charged, Signed, Closed)>();
         let declared = this.start(reader(declared), "/data").await;
         declared.import("payments").hand_over("/backups", &[]).await.expect("handed over");
     });

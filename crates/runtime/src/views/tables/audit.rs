@@ -97,7 +97,10 @@ impl Audit {
             if let Ok(checked) = timeout(host, PROGRESS_INTERVAL, &mut result).await {
                 break checked.ok()?;
             }
-            tracing::info!(table = name, "checking the statements of a table before the node is ready");
+            tracing::info!(
+                table = name,
+                "checking the statements of a table before the node is ready"
+            );
         };
         let difference = match checked {
             Ok(difference) => difference,

@@ -13,9 +13,9 @@ use catga_core::{
 };
 use serde::de::IgnoredAny;
 
-use super::{InboxVersion, Refusal};
 use super::stored::{StoredEntry, StoredRelease, event_hash};
 use super::used_types::UsedTypes;
+use super::{InboxVersion, Refusal};
 use crate::StartFault;
 
 /// Collects the event types that the builder names.

@@ -39,7 +39,8 @@ impl JournalCatalog {
 
         // No release lists version 1, but its answers have entries.
         let entries = state.stored.entries.iter();
-        let answers = entries.filter(|entry| entry.kind != EntryKind::Event && entry.name == command);
+        let answers =
+            entries.filter(|entry| entry.kind != EntryKind::Event && entry.name == command);
         answers.map(|entry| entry.version).find(|version| *version < own)
     }
 }

@@ -156,7 +156,11 @@ impl Inbox {
 
     /// Maps `message` to its command. Returns `None` if the inbox ignores the message. An error is the text for the
     /// dead letter of the message.
-    fn command_of(&self, message: &BrokerMessage, catalog: &JournalCatalog) -> Result<Option<EncodedCommand>, Unmapped> {
+    fn command_of(
+        &self,
+        message: &BrokerMessage,
+        catalog: &JournalCatalog,
+    ) -> Result<Option<EncodedCommand>, Unmapped> {
         // A structured CloudEvent has its attributes in the body. `Intake::take` has already unpacked it if it is
         // valid, so this one is invalid. Fail even with `ignore_others`: its type is unknown, so it might be a message
         // that the inbox wants.
@@ -237,10 +241,14 @@ impl Inbox {
         catalog: &JournalCatalog,
     ) -> Result<(), String> {
         let command = mapping.command_name;
-        if message.attribute(CommandRow::VERSION).is_some() || self.assumed_versions.contains_key(command) {
+        if message.attribute(CommandRow::VERSION).is_some()
+            || self.assumed_versions.contains_key(command)
+        {
             return Ok(());
         }
-        let Some(other) = catalog.other_version(self.name, command, mapping.version) else { return Ok(()) };
+        let Some(other) = catalog.other_version(self.name, command, mapping.version) else {
+            return Ok(());
+        };
         Err(self.without_version(&format!("another release has version {other} of `{command}`")))
     }
 
