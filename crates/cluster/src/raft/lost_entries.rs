@@ -5,10 +5,9 @@
 
 use catga_core::{Fault, FaultCode};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::AppendEntriesRequest;
 
 use crate::wire::AppendOutcome;
-use crate::{LogId, Raft, TypeConfig, Vote};
+use crate::{LogId, Raft, Vote};
 
 /// The last entry that one follower has acknowledged to one leader.
 #[derive(Debug, Default)]
@@ -38,18 +37,18 @@ impl FollowerAck {
 /// Otherwise openraft would replace them, and with them perhaps the last copy of a command.
 ///
 /// # Errors
-/// When `request` proves that the leader's log has other entries.
+/// When `ids`, which are in the log of `leader`, prove that it has other entries.
 pub(crate) fn check_leader(
     raft: &Raft,
     stored: Option<LogId>,
-    request: &AppendEntriesRequest<TypeConfig>,
+    leader: &Vote,
+    mut ids: impl Iterator<Item = LogId>,
 ) -> Result<(), Fault> {
     let applied = raft.data_metrics().borrow_watched().last_applied;
     let Some(committed) = applied.max(stored) else { return Ok(()) };
-    let mut ids = request.prev_log_id.into_iter().chain(request.entries.iter().map(|it| it.log_id));
     let Some(other) = ids.find(|id| contradicts(id, &committed)) else { return Ok(()) };
     // A deposed leader may lack committed entries. openraft rejects its request.
-    if request.vote.leader_id < raft.server_metrics().borrow_watched().vote.leader_id {
+    if leader.leader_id < raft.server_metrics().borrow_watched().vote.leader_id {
         return Ok(());
     }
     let message = format!(

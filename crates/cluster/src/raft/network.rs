@@ -35,7 +35,7 @@ use crate::raft::lost_entries::FollowerAck;
 use crate::snapshots::{ChunkedTransfer, SnapshotSendError};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::wire::{self, AppendOutcome, WireError};
-use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, Topic, TypeConfig, Vote};
+use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, StorageContext, Topic, TypeConfig, Vote};
 
 /// Creates the clients of one node for its peers.
 #[derive(Clone)]
@@ -43,6 +43,7 @@ pub(crate) struct PeerNetwork {
     pub(crate) me: NodeId,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) snapshot_transfer: Arc<ChunkedTransfer>,
+    pub(crate) storage: Arc<dyn StorageContext>,
     /// The minimum time that a peer gets to flush entries before they are sent again.
     pub(crate) append_timeout: Duration,
     pub(crate) lease: Duration,
@@ -278,8 +279,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (peers, within) = (Arc::clone(&self.network.peers), option.hard_ttl());
-        let send =
-            self.network.snapshot_transfer.send(peers, self.to.clone(), vote, snapshot, within);
+        let bounds = self.network.storage.term_bounds();
+        let transfer = &self.network.snapshot_transfer;
+        let send = transfer.send(peers, self.to.clone(), vote, snapshot, bounds, within);
         match Rt::select2(cancel, send).await {
             Select2::First(closed) => Err(closed.into()),
             Select2::Second(Ok(vote)) => Ok(SnapshotResponse::new(vote)),

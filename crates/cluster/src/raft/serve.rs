@@ -90,7 +90,7 @@ impl Serve for RaftRequestHandler {
                     context.read_index(request).await
                 }
                 (Topic::Snapshot, MessageKind::SnapshotOffer | MessageKind::SnapshotChunk) => {
-                    context.snapshot(from, request).await
+                    context.snapshot(from, kind, request).await
                 }
                 (Topic::Snapshot, MessageKind::HistoryRequest) => match &context.repair {
                     Some(repair) => repair.serve(request).await,
@@ -124,13 +124,8 @@ impl RaftRequestContext {
     async fn append(&self, from: NodeId, topic: Topic, request: Bytes) -> Result<Bytes, String> {
         let mut request = wire::decode_append(request)?;
         check_sender(from, &request.vote)?;
-        if let Err(fault) =
-            lost_entries::check_leader(&self.raft, self.storage.committed(), &request)
-        {
-            let why = fault.to_string();
-            self.rejected.send_replace(Some(fault));
-            return Err(why);
-        }
+        let ids = request.entries.iter().map(|entry| entry.log_id);
+        self.check_leader(&request.vote, request.prev_log_id.into_iter().chain(ids))?;
         // The remaining space is reserved for elections. The leader's vote and commit index are still accepted.
         let is_full = self.storage.is_full() && self.adds_payload(&request.entries);
         if is_full {
@@ -146,6 +141,15 @@ impl RaftRequestContext {
             return Ok(wire::encode_append_response(&AppendOutcome::DiskFull));
         }
         Ok(wire::encode_append_response(&answer.into()))
+    }
+
+    /// Stops this node if `ids` show that the log of `leader` lacks an entry that this node knows as committed.
+    fn check_leader(&self, leader: &Vote, ids: impl Iterator<Item = LogId>) -> Result<(), String> {
+        lost_entries::check_leader(&self.raft, self.storage.committed(), leader, ids).map_err(|fault| {
+            let why = fault.to_string();
+            self.rejected.send_replace(Some(fault));
+            why
+        })
     }
 
     /// False if this node has all `entries` except blank ones. A new leader serves no reads until its blank entry is
@@ -227,7 +231,15 @@ impl RaftRequestContext {
         Ok(wire::encode_read_index_response(&read.leader, &read.log_id))
     }
 
-    async fn snapshot(&self, from: NodeId, request: Bytes) -> Result<Bytes, String> {
+    async fn snapshot(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
+        if kind == MessageKind::SnapshotOffer {
+            let offer = wire::decode_snapshot_offer(request.clone())?;
+            // The transfer rejects an offer in the name of another node.
+            if offer.vote.leader_id.node_id == from {
+                let ids = offer.term_bounds.iter().copied().chain(offer.meta.last_log_id);
+                self.check_leader(&offer.vote, ids)?;
+            }
+        }
         let own_vote = self.raft.server_metrics().borrow_watched().vote;
         self.snapshot_transfer.receive(from, own_vote, request, &self.raft).await
     }

@@ -50,6 +50,7 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         me,
         peers: Arc::clone(&peers),
         snapshot_transfer: Arc::clone(&snapshot_transfer),
+        storage: Arc::clone(&storage),
         append_timeout: options.election_timeout,
         lease: options.lease(),
         full_peers: full_peers.clone(),

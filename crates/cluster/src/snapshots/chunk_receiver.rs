@@ -125,7 +125,7 @@ impl Receiver {
     }
 
     async fn begin(&mut self, from: NodeId, offer: SnapshotOffer) -> Result<(), String> {
-        let SnapshotOffer { vote, meta, snapshot } = offer;
+        let SnapshotOffer { vote, meta, snapshot, .. } = offer;
         let hash = catga_core::payload_hash(&snapshot.data);
         if let Some(incoming) = &mut self.incoming {
             if incoming.vote > vote {

@@ -11,7 +11,7 @@ use super::SnapshotSendError;
 use super::chunk_reader::ChunkReader;
 use super::chunk_receiver::{ChunkReceiver, LeaderMessage, ReceiveRequest};
 use crate::wire::{self, MessageKind, SnapshotChunk, SnapshotChunkResponse, SnapshotOffer};
-use crate::{NodeId, Options, Peers, Raft, Recipient, Snapshot, Topic, Vote};
+use crate::{LogId, NodeId, Options, Peers, Raft, Recipient, Snapshot, Topic, Vote};
 
 /// How often a receiver may request the same chunk before the transfer fails.
 const REPEATS_MAX: u32 = 4;
@@ -77,6 +77,7 @@ impl ChunkedTransfer {
         to: Recipient,
         vote: Vote,
         snapshot: Snapshot,
+        term_bounds: Vec<LogId>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Vote, SnapshotSendError>> {
         let (host, pieces) = (Arc::clone(&self.host), self.pieces.clone());
@@ -85,7 +86,8 @@ impl ChunkedTransfer {
             let Snapshot { meta, snapshot } = snapshot;
             let (reader, snapshot) = ChunkReader::open(&host, pieces, snapshot).await?;
             let of = catga_core::payload_hash(&snapshot.data);
-            let offer = wire::encode_snapshot_offer(&SnapshotOffer { vote, meta, snapshot });
+            let offer = SnapshotOffer { vote, meta, snapshot, term_bounds };
+            let offer = wire::encode_snapshot_offer(&offer);
             let chunk_at = |at| SnapshotChunk { vote, of, at, checksum: 0, bytes: Bytes::new() };
             let mut request = offer.clone();
             let (mut last, mut repeats) = (None, 0);

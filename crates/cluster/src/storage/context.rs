@@ -31,6 +31,11 @@ pub trait StorageContext: Send + Sync + 'static {
         None
     }
 
+    /// The ids on both sides of each change of the term, also among purged entries, as far as the log knows them.
+    fn term_bounds(&self) -> Vec<LogId> {
+        Vec::new()
+    }
+
     /// Why purged log segments stay on the disk, if they do.
     fn removal_error(&self) -> Option<String> {
         None

@@ -259,6 +259,11 @@ impl LogStorage {
         self.0.shared.entries.lock().committed
     }
 
+    /// The ids on both sides of each change of the term, also among purged entries.
+    pub(crate) fn term_bounds(&self) -> Vec<LogId> {
+        self.0.shared.entries.lock().term_bounds()
+    }
+
     /// Fails writes that wait for disk space, now and later.
     pub fn stop_waiting(&self) {
         self.0.shared.is_stopping.store(true, Ordering::Relaxed);

@@ -148,6 +148,10 @@ impl StorageContext for DiskStorage {
         self.log.committed()
     }
 
+    fn term_bounds(&self) -> Vec<LogId> {
+        self.log.term_bounds()
+    }
+
     fn too_many_open_files(&self) -> bool {
         self.log.too_many_open_files()
     }

@@ -9,7 +9,7 @@ use crate::raft::records::{
     LogIdRecord, MembersRecord, VoteRecord, log_id, log_id_record, stored_members,
     stored_members_record, vote, vote_record,
 };
-use crate::{TypeConfig, Vote};
+use crate::{LogId, TypeConfig, Vote};
 
 /// Announces a snapshot whose chunks the leader can send.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,6 +19,8 @@ pub(crate) struct SnapshotOffer {
     pub(crate) meta: SnapshotMetaOf<TypeConfig>,
     /// Contains the manifest of the chunks.
     pub(crate) snapshot: LogSnapshot,
+    /// Where the terms of the leader's log begin and end. Empty from earlier releases.
+    pub(crate) term_bounds: Vec<LogId>,
 }
 
 /// Data of a snapshot file. Without bytes, it asks which data the receiver needs.
@@ -59,6 +61,8 @@ struct OfferHead {
     upto_term: Option<u64>,
     #[prost(uint64, tag = "5")]
     upto_index: u64,
+    #[prost(message, repeated, tag = "6")]
+    term_bounds: Vec<LogIdRecord>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -95,6 +99,7 @@ pub(crate) fn encode_snapshot_offer(offer: &SnapshotOffer) -> Vec<Bytes> {
         members: Some(stored_members_record(&offer.meta.last_membership)),
         upto_term: upto.map(|upto| upto.term),
         upto_index: upto.map_or(0, |upto| upto.index),
+        term_bounds: offer.term_bounds.iter().map(log_id_record).collect(),
     };
     encode_with_data(MessageKind::SnapshotOffer, &fields, &offer.snapshot.data)
 }
@@ -111,6 +116,7 @@ pub(crate) fn decode_snapshot_offer(bytes: Bytes) -> Result<SnapshotOffer, WireE
             last_membership: members.ok_or_else(|| malformed("it has no membership"))?,
         },
         snapshot: LogSnapshot { upto: fields.upto_term.map(|term| LogIndex { term, index }), data },
+        term_bounds: fields.term_bounds.iter().map(log_id).collect(),
     })
 }
 

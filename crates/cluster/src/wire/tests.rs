@@ -99,6 +99,7 @@ fn snapshot_offers() -> impl Strategy<Value = SnapshotOffer> {
     (votes(true), log_ids(), log_ids(), members(), upto, vec(any::<u8>(), 0..40)).prop_map(
         |(vote, last, at, members, upto, data)| SnapshotOffer {
             vote,
+            term_bounds: at.into_iter().chain(last).collect(),
             meta: SnapshotMeta { last_log_id: last, last_membership: Membership::new(at, members) },
             snapshot: LogSnapshot {
                 upto: upto.map(|(term, index)| LogIndex { term, index }),

@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use catga_journal::segment::SegmentReader;
@@ -8,12 +8,17 @@ use openraft::alias::EntryOf;
 use super::records::decode_entry;
 use crate::{LogId, TypeConfig, Vote};
 
+/// How many bounds of purged terms a log keeps. Each election adds two.
+const PURGED_BOUNDS_MAX: usize = 64;
+
 /// The entries of a log: the newest are cached, the others are read from their segment.
 #[derive(Debug, Default)]
 pub(super) struct Entries {
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<LogId>,
     pub(super) committed: Option<LogId>,
+    /// The [bounds of terms](Self::term_bounds) among the purged entries. Terms that came in a snapshot are missing.
+    pub(super) purged_bounds: BTreeSet<LogId>,
     /// The index of the first entry in `slots`.
     first: u64,
     slots: VecDeque<EntrySlot>,
@@ -68,6 +73,26 @@ impl Entries {
 
     pub(super) fn log_id(&self, index: u64) -> Option<LogId> {
         self.slot(index).map(|slot| slot.id)
+    }
+
+    /// The ids on both sides of each change of the term, also among purged entries. They show which term each index has.
+    pub(super) fn term_bounds(&self) -> Vec<LogId> {
+        let mut bounds = Vec::from_iter(self.purged_bounds.iter().copied());
+        bounds.extend(self.bounds_upto(u64::MAX));
+        bounds
+    }
+
+    fn bounds_upto(&self, index: u64) -> Vec<LogId> {
+        let mut bounds = Vec::new();
+        let mut previous = self.purged;
+        for id in self.slots.iter().map(|slot| slot.id).take_while(|id| id.index <= index) {
+            if previous.is_none_or(|previous| previous.leader_id != id.leader_id) {
+                bounds.extend(previous);
+                bounds.push(id);
+            }
+            previous = Some(id);
+        }
+        bounds
     }
 
     /// The last entry at or below `upto` that at least `bytes` of payload follow.
@@ -154,6 +179,14 @@ impl Entries {
     }
 
     pub(super) fn purge(&mut self, upto: LogId) {
+        // Otherwise `upto` ends a leader's snapshot, and the entries before it may never have been committed.
+        if self.log_id(upto.index) == Some(upto) {
+            let bounds = self.bounds_upto(upto.index);
+            self.purged_bounds.extend(bounds);
+        }
+        while self.purged_bounds.len() > PURGED_BOUNDS_MAX {
+            self.purged_bounds.pop_first();
+        }
         while self.first <= upto.index && !self.slots.is_empty() {
             let dropped = self.slots.pop_front().and_then(|slot| slot.entry);
             self.cached_bytes -= dropped.as_ref().map_or(0, entry_bytes);

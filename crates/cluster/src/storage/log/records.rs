@@ -1,5 +1,7 @@
 //! The records in a segment of the log.
 
+use std::collections::BTreeSet;
+
 use bytes::{Buf, Bytes};
 use catga_journal::segment::{Frame, FrameKind};
 use openraft::alias::EntryOf;
@@ -45,6 +47,24 @@ struct StateRecord {
     oldest: Option<u64>,
     #[prost(message, optional, tag = "4")]
     committed: Option<LogIdRecord>,
+}
+
+/// Further fields of a [`StateRecord`], which only the record of a purge has. Other states precede each append.
+#[derive(Clone, PartialEq, prost::Message)]
+struct BoundsRecord {
+    #[prost(message, repeated, tag = "5")]
+    bounds: Vec<LogIdRecord>,
+}
+
+/// The bytes that follow the state in the record of a purge.
+pub(super) fn encode_bounds(bounds: &BTreeSet<LogId>) -> Vec<u8> {
+    BoundsRecord { bounds: bounds.iter().map(log_id_record).collect() }.encode_to_vec()
+}
+
+/// The bounds of purged terms in the record of a state. They are only a guard, so unreadable ones are left out.
+pub(super) fn decode_bounds(frame: &Frame) -> Vec<LogId> {
+    let record = BoundsRecord::decode(frame.payload.clone()).unwrap_or_default();
+    record.bounds.iter().map(log_id).collect()
 }
 
 pub(super) fn encode_vote(given: &Vote) -> Vec<u8> {
@@ -105,4 +125,17 @@ pub(super) fn decode_entry(frame: &Frame) -> Option<EntryOf<TypeConfig>> {
         _ => return None,
     };
     entry(kind, leader, frame.position, payload)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::records::id_of;
+
+    #[test]
+    fn bounds_keep_their_bytes_and_leave_the_state_readable() {
+        let bytes = encode_bounds(&BTreeSet::from([id_of(1, 2, 3)]));
+        assert_eq!(bytes, b"\x2a\x06\x08\x01\x10\x02\x18\x03");
+        assert_eq!(StateRecord::decode(&bytes[..]), Ok(StateRecord::default()));
+    }
 }

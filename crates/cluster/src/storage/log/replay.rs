@@ -7,7 +7,7 @@ use catga_journal::segment::{FileKind, Frame, SegmentError, SegmentReader, Tail}
 
 use super::entries::{Entries, EntryLocation};
 use super::records::{
-    BLANK, HardState, MEMBERS, NORMAL, STATE, TRUNCATE, VOTE, decode_entry, decode_state,
+    BLANK, HardState, MEMBERS, NORMAL, STATE, TRUNCATE, VOTE, decode_bounds, decode_entry, decode_state,
     decode_vote,
 };
 use super::{StorageError, segments};
@@ -183,6 +183,7 @@ impl Replay {
             VOTE => self.state.vote = Some(decode_vote(frame).ok_or_else(unreadable)?),
             STATE => {
                 let state = decode_state(frame).ok_or_else(unreadable)?;
+                self.entries.purged_bounds.extend(decode_bounds(frame));
                 if let Some(purged) = state.purged {
                     self.entries.purge(purged);
                 }

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
 use super::records::{
-    HardState, STATE, TRUNCATE, VOTE, encode_entry, encode_state, encode_state_into, encode_vote,
+    HardState, STATE, TRUNCATE, VOTE, encode_bounds, encode_entry, encode_state, encode_state_into, encode_vote,
 };
 use super::zeros::ZerosAhead;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};
@@ -299,7 +299,8 @@ impl LogWriter {
                 WriteJob::Purge(upto) => {
                     self.state.purged = self.state.purged.max(Some(upto));
                     self.state.oldest = Some(self.oldest_above(upto));
-                    self.push(STATE, 0, &[&encode_state(&self.state)], shared).await?;
+                    let bounds = encode_bounds(&shared.entries.lock().purged_bounds);
+                    self.push(STATE, 0, &[&encode_state(&self.state), &bounds], shared).await?;
                     purged = true;
                 }
                 WriteJob::Flush(flushed) => waiters.push(WriteWaiter::Other(flushed)),
