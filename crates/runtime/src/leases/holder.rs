@@ -80,6 +80,8 @@ struct Holder<'a> {
     /// True once the holder has seen that the journal may grant leases: it was never restored from a backup, or an
     /// operator has resumed it since.
     is_resumed: bool,
+    /// The count of leadership changes at this process's last grant. `None` before its first.
+    granted_under: Option<Offset>,
     turns: Turns,
 }
 
@@ -103,6 +105,7 @@ pub(super) async fn run(scheduler: &Scheduler, table: &Arc<LeaseTable>) {
         needs_new_id: false,
         conflicts: 0,
         is_resumed: false,
+        granted_under: None,
         turns: Turns::default(),
     };
 

@@ -6,6 +6,9 @@
 //! its last records. So a grant also raises the base when needed, to keep tokens near the wall time in microseconds.
 //! Tokens then rise across a restore too, provided that the wall clocks show a later time than at the last grant before
 //! the restore.
+//!
+//! A journal may also go back unnoticed, as with a snapshot of its volumes. Each node then has a new process or a new
+//! leader. So a node's first grant after either always takes the clock.
 
 use std::time::Duration;
 
@@ -41,17 +44,18 @@ struct BaseRecord {
 }
 
 /// Returns the base for the leases that `writes` acquire. Adds to `writes` the condition that the base's record is
-/// unchanged, and a new record if the base changes.
+/// unchanged, and a new record if the base changes. After an error, `writes` is unchanged.
 ///
 /// Before raising the base, this waits for the members to confirm the wall clock. It waits at most `wait_max`, since
-/// the same effect may have to renew other leases in time. The exception is an incarnation's first grant, in a new or
-/// just restored journal: it cannot do without the confirmation, and waits for up to `limits.deadline`.
+/// the same effect may have to renew other leases in time. A first grant cannot do without the confirmation.
+/// That is the first of an incarnation, and each while the journal `may_have_gone_back` since this node's last one.
 ///
 /// # Errors
-/// If the record cannot be read, or if the clock is not confirmed for the first grant of an incarnation.
+/// If the record cannot be read, or if the clock is not confirmed for a first grant.
 pub(super) async fn base(
     scheduler: &Scheduler,
     wait_max: Duration,
+    may_have_gone_back: bool,
     writes: &mut Writes,
 ) -> Result<u64, Fault> {
     let node = &scheduler.node;
@@ -60,9 +64,9 @@ pub(super) async fn base(
     let incarnation = node.journal.incarnation();
 
     let stored = read::<BaseRecord>(&*node.journal, &key).await?;
-    writes.require(key.clone(), stored.map(|(offset, _)| offset));
     let stored_base = stored.map_or(0, |(_, record)| record.base);
-    let is_first_grant = stored.is_none_or(|(_, record)| record.incarnation != incarnation);
+    let is_new_incarnation = stored.is_none_or(|(_, record)| record.incarnation != incarnation);
+    let is_first_grant = is_new_incarnation || may_have_gone_back;
 
     // The base with which a token at the current offset would equal this wall time in microseconds.
     let base_for =
@@ -75,20 +79,21 @@ pub(super) async fn base(
         // Use the wall clock only if the members confirm it. A clock that is years ahead would issue huge tokens. After
         // a restore, the new tokens would come from a correct clock, and be smaller than those.
         let wait =
-            if is_first_grant { node.limits.deadline } else { wait_max.min(CONFIRMATION_WAIT) };
+            if is_first_grant { wait_max } else { wait_max.min(CONFIRMATION_WAIT) };
         let _ = timeout(&*node.host, wait, clock.confirm_wall()).await;
 
         let wall_ms = node.host.wall_ms();
         if clock.is_wall_confirmed(wall_ms) {
             base = stored_base.max(base_for(wall_ms));
         } else if is_first_grant {
-            let message = "the first lease of a journal waits until the members confirm the wall clock of this node; \
-                           synchronize the clocks";
+            let message = "the first lease after a start or an election waits until the members confirm the wall clock \
+                           of this node; synchronize the clocks";
             return Err(Fault::new(FaultCode::DependencyUnavailable, message));
         }
     }
 
-    if is_first_grant || base > stored_base {
+    writes.require(key.clone(), stored.map(|(offset, _)| offset));
+    if is_new_incarnation || base > stored_base {
         writes.put(key, encode(&BaseRecord { base, incarnation }));
     }
     Ok(base)

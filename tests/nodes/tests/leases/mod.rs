@@ -324,12 +324,29 @@ fn a_wrong_clock_does_not_reach_the_tokens() {
         let cluster = TestCluster::on_raft(&host, 1, 3);
         let nodes = cluster.start_all(printer).await;
         let wrong = (leader(&nodes) + 1) % 3;
+        let _kept = nodes[wrong].lease("scanner").acquire().await.expect("granted");
         cluster.host(wrong).step_wall(Duration::from_hours(24 * 365));
-        let refused = nodes[wrong].lease("printer").try_acquire().await.expect_err("the first");
-        assert!(refused.message().contains("wall clock"), "{refused}");
         let first = acquire(&nodes[leader(&nodes)]).await.token();
         let second = acquire(&nodes[wrong]).await.token();
         assert!((first + 1..first + 1000).contains(&second), "{first}, {second}");
+    });
+}
+
+#[test]
+fn a_node_with_a_wrong_clock_keeps_its_leases_after_an_election_and_gets_no_more() {
+    run(1, async |host| {
+        let cluster = TestCluster::on_raft(&host, 1, 3);
+        let nodes = cluster.start_all(printer).await;
+        let wrong = (leader(&nodes) + 1) % 3;
+        let next = &nodes[(wrong + 1) % 3];
+        let kept = acquire(&nodes[wrong]).await;
+        cluster.host(wrong).step_wall(Duration::from_hours(1));
+        next.cluster().lead(next.name().to_string()).await.expect("it leads");
+        host.sleep(SECOND).await;
+
+        let wanted = nodes[wrong].lease("scanner").acquire();
+        assert!(timeout(&*host, LEASE_TIME * 2, wanted).await.is_err());
+        assert!(kept.is_held());
     });
 }
 

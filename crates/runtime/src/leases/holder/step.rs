@@ -77,7 +77,7 @@ impl Holder<'_> {
             free = self.find_free(wanted).await?;
         }
         let must_commit = is_renewal_due || !released.is_empty() || !writes.records.is_empty();
-        let acquired = self.choose_names(free.names, must_commit);
+        let mut acquired = self.choose_names(free.names, must_commit);
 
         if acquired.is_empty() && !must_commit {
             let ends = kept.iter().map(|grant| grant.ends_at(self.table.margin()));
@@ -85,10 +85,16 @@ impl Holder<'_> {
             return Ok(StepOutcome::Idle { until });
         }
 
-        let lease_record = if acquired.is_empty() {
-            LeaseRecord::default()
-        } else {
-            self.add_acquisitions(&acquired, &mut writes).await?
+        let leadership = self.node.journal.leadership_changes().get();
+        let is_holding = must_commit || !kept.is_empty();
+        let lease_record = match self.add_acquisitions(&acquired, is_holding, &mut writes).await {
+            Ok(record) => record,
+            // A lease that cannot be granted must not cost the renewal of the others.
+            Err(_) if must_commit => {
+                acquired.clear();
+                LeaseRecord::default()
+            }
+            Err(fault) => return Err(fault),
         };
         // Keep the holder record as long as any lease record may name this holder. So a lagging step always keeps it:
         // that step has skipped the releases, and may leave lease records behind.
@@ -105,6 +111,9 @@ impl Holder<'_> {
         self.finish_releases(&released);
         for grant in &kept {
             grant.extend(host, self.valid_until());
+        }
+        if !acquired.is_empty() {
+            self.granted_under = Some(leadership);
         }
         self.hand_out(acquired, lease_record.token(offset))?;
         Ok(StepOutcome::Proposed)
@@ -223,15 +232,23 @@ impl Holder<'_> {
     }
 
     /// Adds a record to `writes` for each lease in `names`, on condition that the lease is still free. All these
-    /// records have the same content, which is returned so that the caller can compute the fencing token.
+    /// records have the same content, which is returned so that the caller can compute the fencing token. A holder that
+    /// `is_holding` other leases waits only briefly for that. After an error, `writes` is unchanged.
     async fn add_acquisitions(
         &self,
         names: &[Arc<str>],
+        is_holding: bool,
         writes: &mut Writes,
     ) -> Result<LeaseRecord, Fault> {
+        if names.is_empty() {
+            return Ok(LeaseRecord::default());
+        }
+        let wait_max = if is_holding { self.table.margin() } else { self.node.limits.deadline };
+        let leadership = self.node.journal.leadership_changes().get();
+        let may_have_gone_back = self.granted_under != Some(leadership);
         let record = LeaseRecord {
             holder: self.id,
-            token_base: tokens::base(self.scheduler, self.table.margin(), writes).await?,
+            token_base: tokens::base(self.scheduler, wait_max, may_have_gone_back, writes).await?,
             node: self.node.name.to_string(),
             since_ms: self.node.host.wall_ms(),
         };
