@@ -35,6 +35,10 @@ impl Files for Disk {
         Some(path.to_owned())
     }
 
+    fn unmounted_volume(&self, dir: &Path) -> Option<PathBuf> {
+        crate::machine::unmounted_volume(dir)
+    }
+
     fn open(&self, path: &Path, open: Open) -> io::Result<Arc<dyn File>> {
         let mut options = Self::private_file();
         options.read(true);

@@ -73,6 +73,12 @@ pub trait Files: fmt::Debug + Send + Sync + 'static {
         None
     }
 
+    /// The mount point of a volume on which `dir` should be, if the machine lists that volume and has not mounted it.
+    fn unmounted_volume(&self, dir: &Path) -> Option<PathBuf> {
+        let _ = dir;
+        None
+    }
+
     /// The free space in the file system of `dir`, in bytes.
     ///
     /// # Errors

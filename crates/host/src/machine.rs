@@ -10,7 +10,7 @@ mod open_files;
 
 use std::path::{Path, PathBuf};
 
-pub(crate) use self::file_system::is_in_memory;
+pub(crate) use self::file_system::{is_in_memory, unmounted_volume};
 
 /// What [`Host::check_machine`](crate::Host::check_machine) checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ export const FINDINGS = [
   { code: "journal-stopped", class: "not-ready", severity: "critical", title: "The journal has stopped on {node}" },
   { code: "journal-unavailable", class: "not-ready", severity: "critical", title: "{node} cannot record commands" },
   { code: "node-behind", class: "not-ready", severity: "critical", title: "{node} has not caught up" },
-  { code: "node-superseded", class: "not-ready", severity: "critical", title: "Another process has taken the name of {node}" },
+  { code: "node-superseded", class: "not-ready", severity: "critical", title: "Another process or journal has superseded {node}" },
   { code: "release-outdated", class: "not-ready", severity: "critical", title: "The release of {node} is outdated" },
   { code: "disk-space-low", class: "needs-operator", severity: "critical", title: "Disk space is low on {node}" },
   { code: "journal-degraded", class: "needs-operator", severity: "critical", title: "The journal needs care on {node}" },

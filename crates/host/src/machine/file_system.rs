@@ -39,6 +39,23 @@ pub(crate) fn is_in_memory(dir: &Path) -> bool {
     mount_of(&existing(dir), &mounts()).is_some_and(|mount| IN_MEMORY.contains(&&*mount.kind))
 }
 
+/// The mount point above `dir` that `/etc/fstab` lists, and at which nothing is mounted.
+pub(crate) fn unmounted_volume(dir: &Path) -> Option<PathBuf> {
+    let table = fs::read_to_string("/etc/fstab").ok()?;
+    unmounted_in(&existing(dir), &table, &mounts())
+}
+
+fn unmounted_in(dir: &Path, table: &str, mounts: &str) -> Option<PathBuf> {
+    let mounted_at = mount_of(dir, mounts)?.at;
+    let entries = table.lines().filter(|line| !line.trim_start().starts_with('#'));
+    entries
+        .filter_map(|entry| entry.split_whitespace().nth(1))
+        .map(|field| PathBuf::from(unescaped(field)))
+        .filter(|at| at.is_absolute())
+        .map(|at| at.canonicalize().unwrap_or(at))
+        .find(|at| dir.starts_with(at) && !mounted_at.starts_with(at))
+}
+
 /// Empty on other systems than Linux.
 fn mounts() -> String {
     fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()
@@ -120,6 +137,24 @@ mod tests {
         ] {
             let (found, text) = evaluated(dir);
             assert!(found == severity && text.contains(part), "{dir}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_listed_volume_without_a_mount_is_found() {
+        let table = "\
+UUID=1 / ext4 defaults 0 1
+/dev/sda1\t/data/ ext4 defaults
+ #nas:/old /former nfs defaults
+/swapfile none swap sw
+nas:/backups /data/our\\040backups nfs nofail";
+        let unmounted = |dir, mounts| unmounted_in(Path::new(dir), table, mounts);
+        for dir in ["/data/our backups", "/data/our backups/shop"] {
+            assert_eq!(unmounted(dir, MOUNTS), Some("/data/our backups".into()));
+            assert_eq!(unmounted(dir, ""), None, "the mounts are not known");
+        }
+        for dir in ["/", "/data", "/data/our backups 2", "/former", "/run/old"] {
+            assert_eq!(unmounted(dir, MOUNTS), None, "{dir}");
         }
     }
 

@@ -29,6 +29,8 @@ pub(super) struct DiskInner {
     pub(super) capacity_bytes: u64,
     pub(super) copies_on_write: bool,
     pub(super) read_only: bool,
+    /// The mount point of a volume that is not mounted.
+    pub(super) unmounted: Option<Arc<Path>>,
     /// The directories in which files have a real path.
     pub(super) real_dirs: &'static [&'static str],
     pub(super) sync_time: RangeInclusive<Duration>,
@@ -52,6 +54,7 @@ impl DiskInner {
             capacity_bytes: 1 << 40,
             copies_on_write: false,
             read_only: false,
+            unmounted: None,
             real_dirs: &[],
             sync_time: Duration::ZERO..=Duration::ZERO,
             syncs_begun: 0,

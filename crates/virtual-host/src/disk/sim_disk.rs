@@ -126,6 +126,11 @@ impl SimDisk {
         self.inner.lock().faults.0.clear();
     }
 
+    /// Names the mount point of a volume that the machine expects and has not mounted, or none. No file changes.
+    pub fn set_unmounted(&self, at: Option<&Path>) {
+        self.inner.lock().unmounted = at.map(absolute);
+    }
+
     /// Flips one bit of the byte at `byte`, in the readable and in the durable content, as a failing medium
     /// does. A second call restores it.
     ///

@@ -13,6 +13,11 @@ use super::sim_file::SimFile;
 use super::syncing::SyncTarget;
 
 impl Files for SimDisk {
+    fn unmounted_volume(&self, dir: &Path) -> Option<PathBuf> {
+        let at = self.inner.lock().unmounted.clone()?;
+        absolute(dir).starts_with(&at).then(|| at.to_path_buf())
+    }
+
     fn open(&self, path: &Path, open: Open) -> io::Result<Arc<dyn File>> {
         let path = absolute(path);
         let mut inner = self.inner.lock();

@@ -280,22 +280,14 @@ fn older_data_stops_once_the_bucket_answers() {
 }
 
 #[test]
-fn a_resumed_restore_stops_its_original_and_a_rehearsal_does_not() {
+fn a_resumed_restore_keeps_its_lost_original_from_returning() {
     on_each_backend(async |site| {
         let old = site.start().await;
         site.order(&old[0]).await;
-        site.test.advance(3 * EVERY).await;
-        let restored = site.restore_elsewhere().await;
-        site.test.advance(3 * EVERY).await;
-        assert!(old.iter().all(|node| node.health().ready));
-
-        restored.resume_restored().await.expect("resumed");
-        for node in &old {
-            let why = site.failure(node).await;
-            assert!(why.contains("has replaced this one"), "{why}");
-        }
-        site.order(&restored).await;
         site.stop(&old).await;
+        let restored = site.restore_elsewhere().await;
+        restored.resume_restored().await.expect("resumed");
+        site.order(&restored).await;
         let why = site.refusals(|| site.shop()).await;
         assert!(why.contains("has replaced this one"), "{why}");
 
@@ -304,6 +296,47 @@ fn a_resumed_restore_stops_its_original_and_a_rehearsal_does_not() {
         assert!(site.failure(&restored).await.contains("has replaced this one"));
         old[0].resume_restored().await.expect("resumed");
         site.order(&old[0]).await;
+    });
+}
+
+#[test]
+fn a_resumed_copy_stops_an_idle_original_only_if_an_operator_insists() {
+    on_each_backend(async |site| {
+        let production = site.start().await;
+        site.order(&production[0]).await;
+        site.test.advance(3 * EVERY).await;
+        let copy = site.restore_elsewhere().await;
+        site.test.advance(3 * EVERY).await;
+
+        copy.resume_restored().await.expect("resumed");
+        let why = site.failure(&copy).await;
+        assert!(why.contains("has replaced this one") && why.contains("unset BACKUP_DIR"), "{why}");
+        site.order(&production[0]).await;
+        assert!(production.iter().all(|node| node.health().ready && !is_held(node)));
+
+        site.cluster.power_cycle(SPARE).await;
+        let insisting = site.cluster.start_alone(SPARE, site.shop().found_anyway());
+        let _copy = insisting.await.expect("it starts");
+        for node in &production {
+            let why = site.failure(node).await;
+            assert!(why.contains("has replaced this one"), "{why}");
+        }
+    });
+}
+
+#[test]
+fn a_survivor_without_a_quorum_does_not_stop_the_restored_journal() {
+    run(1, async |test| {
+        let site = Site::new(Kind::Raft, &test);
+        let old = site.start().await;
+        site.order(&old[0]).await;
+        test.advance(3 * EVERY).await;
+        site.cluster.kill(1).await;
+        site.cluster.kill(2).await;
+        let restored = site.restore_elsewhere().await;
+        restored.resume_restored().await.expect("resumed");
+        assert!(site.failure(&old[0]).await.contains("has replaced this one"));
+        site.order(&restored).await;
     });
 }
 
@@ -387,6 +420,66 @@ fn a_first_start_waits_for_its_directory_and_a_restart_does_not() {
         site.stop(&start.await).await;
         site.start_with(builder("/another/shop")).await;
     });
+}
+
+#[test]
+fn an_empty_mount_point_is_no_first_start_and_gets_no_backups() {
+    run(1, async |test| {
+        let site = Site::new(Kind::Single, &test);
+        let mount = Path::new("/mount");
+        let builder = || shop().backup_every(EVERY, "/mount");
+        let disk = site.cluster.host(0).disk().clone();
+        site.cluster.host(0).files().create_dir(mount).await.expect("created");
+        disk.set_unmounted(Some(mount));
+        let mut start = Box::pin(site.start_with(builder));
+        assert!(timeout(&*test, PATIENCE, &mut start).await.is_err(), "the start has ended");
+        disk.set_unmounted(None);
+        site.stop(&start.await).await;
+
+        let mount = Path::new("/other");
+        site.cluster.host(0).files().create_dir(mount).await.expect("created");
+        site.cluster.host(0).disk().set_unmounted(Some(mount));
+        let nodes = site.start_with(|| shop().backup_every(EVERY, "/other")).await;
+        order(&nodes[0], "alice").await;
+        test.advance(3 * EVERY).await;
+        let warnings = nodes[0].health().degraded.concat();
+        assert!(warnings.contains("run `mount /other`"), "{warnings}");
+        assert!(site.cluster.host(0).files().list(mount).expect("listed").is_empty());
+    });
+}
+
+#[test]
+fn tokens_of_leases_rise_after_an_unnoticed_return() {
+    for kind in [Kind::Single, Kind::Raft] {
+        run(1, async move |test| {
+            let mut site = Site::new(kind, &test);
+            let token = async |node: &Node| {
+                let lease = node.lease("printer").acquire().await.expect("granted");
+                let token = lease.token();
+                lease.release().await;
+                token
+            };
+            let nodes = site.start_with(shop).await;
+            token(&nodes[0]).await;
+            let snapshot = site.snapshot();
+            let mut last = 0;
+            for _ in 0..20 {
+                last = token(&nodes[0]).await;
+            }
+            site.cut_power().await;
+            site.put_back(&snapshot).await;
+
+            // A single node is back within the time for which tokens may lag behind the clock.
+            let nodes = site.start_with(shop).await;
+            if kind == Kind::Raft {
+                site.cluster.host(1).step_wall(Duration::from_hours(1));
+                let refused = nodes[1].lease("scanner").try_acquire().await.expect_err("refused");
+                assert!(refused.message().contains("wall clock"), "{refused}");
+            }
+            let lease = nodes[0].lease("scanner").acquire().await.expect("granted");
+            assert!(lease.token() > last, "{} after {last}", lease.token());
+        });
+    }
 }
 
 #[test]

@@ -29,8 +29,9 @@ findings! {
         /// Or it [builds](../reference/index-rules.md#builds) the indexes of an aggregate, or
         /// [cannot write](../reference/index-rules.md#a-full-disk) them.
         NodeBehind = "node-behind" (), Cause, "{node} has not caught up";
-        /// Another process has taken its name.
-        NodeSuperseded = "node-superseded" (), Process, "Another process has taken the name of {node}";
+        /// Another process has taken its name, or its journal
+        /// [does not continue its backups](backup.md#when-a-node-refuses-to-serve).
+        NodeSuperseded = "node-superseded" (), Process, "Another process or journal has superseded {node}";
         /// It [cannot read](upgrade.md#events-that-change) events that the cluster records.
         ReleaseOutdated = "release-outdated" (), Cause, "The release of {node} is outdated";
     }

@@ -19,7 +19,7 @@ use catga_host::{Backoff, Host, timeout};
 use catga_journal::{Ancestry, Journal, RecordWatch, RestorePoint, Survey};
 
 use super::refusal::{FOUNDED, Refusal, is_waived, unrelated};
-use super::{on_background_thread, on_thread};
+use super::{may_be_copy, on_background_thread, on_thread};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::forward::catch_up;
@@ -36,6 +36,9 @@ const ANSWER_WAIT: Duration = Duration::from_secs(5);
 /// after a start.
 const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
+/// A node that has passed a check within this time has served when a decision came that its next check finds.
+const SERVED_WITHIN: Duration = Duration::from_mins(3);
+
 /// Compares one node's journal with the backups of its settings.
 #[derive(Debug)]
 pub(crate) struct BackupGate {
@@ -44,6 +47,8 @@ pub(crate) struct BackupGate {
     journal: Arc<dyn Journal>,
     /// The time of the last backup that this process has found its journal to continue; 0 for none.
     continued_at_ms: AtomicU64,
+    /// The wall time of the last check that this running node has passed; 0 for none.
+    passed_at_ms: AtomicU64,
     /// True once the store has answered. An operator's option to insist counts only until then.
     is_decided: AtomicBool,
     /// True if the journal had no effect when this node started.
@@ -67,6 +72,7 @@ impl BackupGate {
         Arc::new(Self {
             backups,
             continued_at_ms: AtomicU64::new(0),
+            passed_at_ms: AtomicU64::new(0),
             is_decided: AtomicBool::new(false),
             is_founder: AtomicBool::new(false),
             resumes: journal.watch_records(RESUMED),
@@ -162,8 +168,9 @@ impl BackupGate {
         let mut comparison = compared.map_err(|undecided| match undecided {
             Undecided::Lagging(fault) | Undecided::Unreadable(fault) => fault.to_string(),
         })?;
+        self.outlive_resumed_copy(commands, &mut comparison).await.map_err(|error| error.to_string())?;
         match &comparison.refusal {
-            None => {}
+            None => self.passed_at_ms.store(self.host.wall_ms(), Ordering::Relaxed),
             // A copy must not stop its original.
             Some(Refusal::Behind(backup)) if self.is_of_running_copy(backup) => {
                 return Err(format!(
@@ -251,6 +258,35 @@ impl BackupGate {
         }
     }
 
+    /// Reverses a replacement that a `resume` has decided while this journal served, so that the restored journal stops
+    /// instead. Clients of this one may have commands that the other lacks.
+    async fn outlive_resumed_copy(
+        &self,
+        commands: &Commands,
+        comparison: &mut Comparison,
+    ) -> Result<(), BackupError> {
+        let Comparison { survey, ancestry, refusal } = comparison;
+        let Some(Refusal::Replaced(replacement)) = *refusal else { return Ok(()) };
+        let node = &commands.node;
+        let passed_ago = self.host.wall_ms().abs_diff(self.passed_at_ms.load(Ordering::Relaxed));
+        if !replacement.is_presumed
+            || Duration::from_millis(passed_ago) > SERVED_WITHIN
+            || may_be_copy(commands).await?
+            // The survivor of a lost cluster runs too, but has no quorum.
+            || node.confirmed_head(node.limits.deadline).await.is_err()
+        {
+            return Ok(());
+        }
+        survey.succeed(ancestry, Timestamp::from_millis(self.host.wall_ms()));
+        self.store_decisions(survey).await?;
+        tracing::warn!(
+            "the restored journal {:x} was resumed with this node's BACKUP_DIR. It now stops, since this one still serves",
+            replacement.by
+        );
+        *refusal = self.refusal(ancestry, survey).await?;
+        Ok(())
+    }
+
     /// True if `backup`, which the journal lacks, has followed one that it has. The node was not behind at its start.
     fn is_of_running_copy(&self, backup: &Backup) -> bool {
         (1..=backup.at.as_millis()).contains(&self.continued_at_ms.load(Ordering::Relaxed))
@@ -315,7 +351,7 @@ impl BackupGate {
             repeat_listed(commands, &self.backups, &listed).await?;
             // Judged again, since `resume` may have come after the comparison.
             if self.refusal(&ancestry, &survey).await?.is_none() {
-                survey.succeed(&ancestry, Timestamp::from_millis(self.host.wall_ms()));
+                survey.presume_succession(&ancestry, Timestamp::from_millis(self.host.wall_ms()));
                 self.store_decisions(&survey).await?;
                 tracing::info!(
                     "noted beside the backups that this journal has replaced its original"

@@ -13,7 +13,7 @@ pub(super) const FOUNDED: &str = "catga.agenda/founded-with-backups";
 /// Why a journal must not serve beside its backups.
 #[derive(Clone, Debug)]
 pub(super) enum Refusal {
-    /// A restored journal has taken its place.
+    /// A restored journal has taken its place, or its original still served when it was resumed.
     Replaced(Replacement),
     /// It lacks effects of its own newest backup.
     Behind(Backup),
@@ -102,8 +102,9 @@ impl Refusal {
         };
         let remedy = match self {
             Self::Replaced(_) => {
-                "Send all clients to that journal, and keep this data directory, which may have \
-                commands that it lacks. A node of this machine joins it with an empty directory"
+                "If this is a copy, unset BACKUP_DIR, or set another. Otherwise send all clients to that journal, and \
+                 keep this data directory, which may have commands that it lacks. A node of this machine joins it with \
+                 an empty directory"
                     .to_owned()
             }
             Self::Behind(Backup { number, .. }) => format!(

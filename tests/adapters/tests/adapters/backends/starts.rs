@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
 
 use catga::prelude::*;
+use catga::tools::{Which, restore_to};
 use catga::{Environment, Limits, Nats, Postgres, Redis, Servers};
 use catga_servers::Port;
 use catga_tests::shop::{Runs, add, sum, worker};
@@ -40,6 +41,30 @@ pub(crate) async fn check_namesake(servers: impl Fn(usize) -> Servers) {
 
 fn nats_at(url: &str, port: u16) -> Nats {
     from_variables(&[("Nats__Url", url), ("PORT", &port.to_string())]).expect("valid variables")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_ends_no_journal_whose_node_runs_on_nats() {
+    let server = catga_servers::Nats::start("").expect("a server");
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| dir.path().join(name);
+    let nats = || Nats::new(server.url()).app("shop");
+    let restore = async || {
+        let restored = restore_to(nats().into(), path("backups"), Which::Latest, path("new"), "new");
+        Box::pin(restored).await.map(drop).map_err(|fault| fault.to_string())
+    };
+    let builder = worker("api", &Runs::default()).data_dir(path("data")).nats(nats());
+    let node = Box::pin(builder.start()).await.expect("it starts");
+    assert_eq!(node.send(add("a")).await, Ok(0));
+    node.backup(path("backups")).await.expect("a backup");
+
+    let why = restore().await.expect_err("its node runs");
+    assert!(why.contains("its node `api` is running") && why.contains("--replace"), "{why}");
+    assert_eq!(node.send(add("a")).await, Ok(1));
+
+    node.backup(path("backups")).await.expect("a backup");
+    node.shutdown().await;
+    restore().await.expect("no node runs, and the backup has all commands");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 //! replaced, and which backup a journal may lack. `found-anyway` exists while nodes start with that option.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use catga_core::{Offset, Timestamp};
@@ -13,7 +14,7 @@ use prost::Message;
 use super::catalog::Catalog;
 use super::store::{BackupStore, DECISIONS, FOUND_ANYWAY, number};
 use super::{Ancestry, Backup, BackupError, Backups};
-use crate::storage::segment::FileKind;
+use crate::storage::segment::{FileKind, SegmentError};
 
 /// The state of a directory of backups, as one journal sees it.
 #[doc(hidden)]
@@ -54,6 +55,9 @@ pub struct Replacement {
     /// The wall time of the decision.
     #[prost(uint64, tag = "3")]
     pub at_ms: u64,
+    /// True if only a `resume` of the successor has decided it. That presumes that the former journal has stopped.
+    #[prost(bool, tag = "4")]
+    pub is_presumed: bool,
 }
 
 /// Says that an operator has let a journal serve although it lacks one backup.
@@ -99,7 +103,7 @@ impl Backups {
     /// Only the manifests at the top count, so the backups of a shard in a subdirectory do not.
     ///
     /// # Errors
-    /// On an I/O error.
+    /// On an I/O error, and if the directory only looks empty because its volume is not mounted.
     #[doc(hidden)]
     pub fn survey(
         &self,
@@ -109,12 +113,16 @@ impl Backups {
         let store = BackupStore::new(files, self)?;
         let names = match store.names() {
             Err(error) if error.is_not_found() => {
+                self.check_mounted(files, &store)?;
                 return Ok(Survey { is_missing: store.is_directory(), ..Survey::default() });
             }
             names => names?,
         };
         let mut numbers = Vec::from_iter(names.iter().filter_map(|name| number(name)));
         numbers.sort_unstable();
+        if numbers.is_empty() {
+            self.check_mounted(files, &store)?;
+        }
         let newest = store.first_intact(&mut numbers.iter().rev().copied())?;
         let mut survey = Survey {
             has_manifests: !numbers.is_empty(),
@@ -142,6 +150,19 @@ impl Backups {
             }
         }
         Ok(survey)
+    }
+
+    fn check_mounted(&self, files: &Arc<dyn Files>, store: &BackupStore) -> Result<(), SegmentError> {
+        if store.is_directory()
+            && let Some(at) = files.unmounted_volume(self.dir())
+        {
+            let why = format!(
+                "its volume is not mounted: run `mount {}`, or remove that volume from /etc/fstab",
+                at.display()
+            );
+            return Err(SegmentError::io(self.dir(), io::Error::other(why)));
+        }
+        Ok(())
     }
 
     /// Stores the decisions that were added to `survey`.
@@ -251,7 +272,16 @@ impl Survey {
                 former,
                 by: ancestry.incarnation,
                 at_ms: at.as_millis(),
+                is_presumed: false,
             });
+        }
+    }
+
+    /// As [`succeed`](Self::succeed), for a restored journal that was resumed. See [`Replacement::is_presumed`].
+    pub fn presume_succession(&mut self, ancestry: &Ancestry, at: Timestamp) {
+        self.succeed(ancestry, at);
+        for replacement in &mut self.decisions.replacements {
+            replacement.is_presumed |= replacement.by == ancestry.incarnation;
         }
     }
 
