@@ -35,7 +35,9 @@ use crate::raft::lost_entries::FollowerAck;
 use crate::snapshots::{ChunkedTransfer, SnapshotSendError};
 use crate::storage::full_peers::PeersWithoutSpace;
 use crate::wire::{self, AppendOutcome, WireError};
-use crate::{LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, StorageContext, Topic, TypeConfig, Vote};
+use crate::{
+    LogId, Node, NodeId, Peers, Recipient, Rt, Snapshot, StorageContext, Topic, TypeConfig, Vote,
+};
 
 /// Creates the clients of one node for its peers.
 #[derive(Clone)]

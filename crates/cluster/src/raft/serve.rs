@@ -145,11 +145,13 @@ impl RaftRequestContext {
 
     /// Stops this node if `ids` show that the log of `leader` lacks an entry that this node knows as committed.
     fn check_leader(&self, leader: &Vote, ids: impl Iterator<Item = LogId>) -> Result<(), String> {
-        lost_entries::check_leader(&self.raft, self.storage.committed(), leader, ids).map_err(|fault| {
-            let why = fault.to_string();
-            self.rejected.send_replace(Some(fault));
-            why
-        })
+        lost_entries::check_leader(&self.raft, self.storage.committed(), leader, ids).map_err(
+            |fault| {
+                let why = fault.to_string();
+                self.rejected.send_replace(Some(fault));
+                why
+            },
+        )
     }
 
     /// False if this node has all `entries` except blank ones. A new leader serves no reads until its blank entry is
@@ -231,7 +233,12 @@ impl RaftRequestContext {
         Ok(wire::encode_read_index_response(&read.leader, &read.log_id))
     }
 
-    async fn snapshot(&self, from: NodeId, kind: MessageKind, request: Bytes) -> Result<Bytes, String> {
+    async fn snapshot(
+        &self,
+        from: NodeId,
+        kind: MessageKind,
+        request: Bytes,
+    ) -> Result<Bytes, String> {
         if kind == MessageKind::SnapshotOffer {
             let offer = wire::decode_snapshot_offer(request.clone())?;
             // The transfer rejects an offer in the name of another node.

@@ -78,8 +78,7 @@ pub(super) async fn base(
     if should_raise && !Failpoint::TokenIgnoresClock.is_active() {
         // Use the wall clock only if the members confirm it. A clock that is years ahead would issue huge tokens. After
         // a restore, the new tokens would come from a correct clock, and be smaller than those.
-        let wait =
-            if is_first_grant { wait_max } else { wait_max.min(CONFIRMATION_WAIT) };
+        let wait = if is_first_grant { wait_max } else { wait_max.min(CONFIRMATION_WAIT) };
         let _ = timeout(&*node.host, wait, clock.confirm_wall()).await;
 
         let wall_ms = node.host.wall_ms();

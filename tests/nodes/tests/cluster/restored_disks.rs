@@ -32,7 +32,8 @@ async fn go_on_without_first(cluster: &TestCluster) -> (Node, Node) {
     let segments = || {
         let mut paths = Vec::new();
         for number in [1, 2] {
-            paths.extend(cluster.host(number).disk().paths().into_iter().map(|path| (number, path)));
+            paths
+                .extend(cluster.host(number).disk().paths().into_iter().map(|path| (number, path)));
         }
         paths.retain(|(_, path)| path.extension().is_some_and(|extension| extension == "log"));
         paths

@@ -7,8 +7,8 @@ use catga_journal::segment::{FileKind, Frame, SegmentError, SegmentReader, Tail}
 
 use super::entries::{Entries, EntryLocation};
 use super::records::{
-    BLANK, HardState, MEMBERS, NORMAL, STATE, TRUNCATE, VOTE, decode_bounds, decode_entry, decode_state,
-    decode_vote,
+    BLANK, HardState, MEMBERS, NORMAL, STATE, TRUNCATE, VOTE, decode_bounds, decode_entry,
+    decode_state, decode_vote,
 };
 use super::{StorageError, segments};
 

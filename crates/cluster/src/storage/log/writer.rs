@@ -19,7 +19,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::entries::EntryLocation;
 use super::records::{
-    HardState, STATE, TRUNCATE, VOTE, encode_bounds, encode_entry, encode_state, encode_state_into, encode_vote,
+    HardState, STATE, TRUNCATE, VOTE, encode_bounds, encode_entry, encode_state, encode_state_into,
+    encode_vote,
 };
 use super::zeros::ZerosAhead;
 use super::{FULL_DISK_RETRY, LogShared, StorageOptions, reserve};

@@ -168,7 +168,9 @@ impl BackupGate {
         let mut comparison = compared.map_err(|undecided| match undecided {
             Undecided::Lagging(fault) | Undecided::Unreadable(fault) => fault.to_string(),
         })?;
-        self.outlive_resumed_copy(commands, &mut comparison).await.map_err(|error| error.to_string())?;
+        self.outlive_resumed_copy(commands, &mut comparison)
+            .await
+            .map_err(|error| error.to_string())?;
         match &comparison.refusal {
             None => self.passed_at_ms.store(self.host.wall_ms(), Ordering::Relaxed),
             // A copy must not stop its original.

@@ -50,7 +50,8 @@ async fn a_restore_ends_no_journal_whose_node_runs_on_nats() {
     let path = |name: &str| dir.path().join(name);
     let nats = || Nats::new(server.url()).app("shop");
     let restore = async || {
-        let restored = restore_to(nats().into(), path("backups"), Which::Latest, path("new"), "new");
+        let restored =
+            restore_to(nats().into(), path("backups"), Which::Latest, path("new"), "new");
         Box::pin(restored).await.map(drop).map_err(|fault| fault.to_string())
     };
     let builder = worker("api", &Runs::default()).data_dir(path("data")).nats(nats());

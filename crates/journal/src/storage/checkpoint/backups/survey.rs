@@ -152,7 +152,11 @@ impl Backups {
         Ok(survey)
     }
 
-    fn check_mounted(&self, files: &Arc<dyn Files>, store: &BackupStore) -> Result<(), SegmentError> {
+    fn check_mounted(
+        &self,
+        files: &Arc<dyn Files>,
+        store: &BackupStore,
+    ) -> Result<(), SegmentError> {
         if store.is_directory()
             && let Some(at) = files.unmounted_volume(self.dir())
         {
