@@ -127,8 +127,9 @@ fn as_text(check: &ReleaseCheck, of_shards: &[String]) -> String {
         }
     }
     if check.stuck > 0 {
-        text += "Keep the handlers, steps and past schemas of stuck work until it has ended. Or end it with the \
-                 running release, by `sagas cancel` or `sends discard`.\n";
+        text += "Keep the names of the commands and steps of stuck work, and their handlers, until it has ended. Give a \
+                 new field of a command `#[serde(default)]`, and any other change a `version` with a `past`. Or end the \
+                 work with the running release, by `sagas cancel` or `sends discard`.\n";
     }
     text += &check.tenants.as_ref().map(events::tenants::as_text).unwrap_or_default();
 

@@ -8,7 +8,7 @@ mod log;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, FaultReason};
+use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::{Journal, Replica};
 
@@ -146,7 +146,7 @@ fn belongs_to_cluster(dir: &DataDir, members: &str) -> Fault {
          member of that cluster, or give this process its own directory",
         dir.path().display(),
     );
-    Fault::new(FaultCode::LogUnavailable, message).with_reason(FaultReason::DataOfCluster)
+    Fault::new(FaultCode::LogUnavailable, message)
 }
 
 #[cfg(test)]

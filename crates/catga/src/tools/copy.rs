@@ -12,6 +12,8 @@ pub(super) struct PrivateCopy {
     pub(super) data_dir: PathBuf,
     /// The name of the node that can open `data_dir`.
     pub(super) node: NodeName,
+    /// The incarnation of the journal that was copied.
+    pub(super) original: u64,
     /// The directory of the backups, and the one that was restored.
     pub(super) backups: PathBuf,
     pub(super) which: Which,
@@ -39,7 +41,8 @@ impl PrivateCopy {
         let restoring = super::restore_on(&host, &backups, which, &data_dir, "check");
         let restored = Box::pin(restoring).await.map_err(|error| unreadable(error.to_string()))?;
         let which = Which::Number(restored.backup.number);
-        Ok(Self { data_dir, node: restored.node, backups, which })
+        let original = restored.backup.position.incarnation;
+        Ok(Self { data_dir, node: restored.node, original, backups, which })
     }
 }
 

@@ -2,10 +2,10 @@
 
 mod request;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use catga_core::Layer;
+use catga_core::{Layer, key_text};
 use catga_host::BoxFuture;
 use catga_journal::Which;
 use catga_runtime::{AnyBackend, Backend, Builder, Trial};
@@ -32,11 +32,11 @@ pub struct ReleaseCheck {
     pub sagas: usize,
     /// The number of waiting jobs.
     pub jobs: usize,
-    /// The number of sagas and jobs that the release cannot run.
+    /// The number of sagas, jobs and subscribers that the release cannot run.
     pub stuck: usize,
     /// The first 100 of those, each with the reason.
     pub stuck_reasons: Vec<String>,
-    /// Signs that a saga may pause later, and what could not be checked.
+    /// Signs that a saga may pause or a retry fail later, and what could not be checked.
     pub warnings: Vec<String>,
     /// As in [`EventCheck`](super::EventCheck).
     pub tenants: Option<TenantSurvey>,
@@ -69,7 +69,8 @@ impl ReleaseCheck {
 
 /// Tries the start of the node of `builder` on a copy of `dir`, reads each event with the types of the program, and
 /// [rehearses](Builder::rehearse) each open saga and job. It constructs the services, and runs no handler, subscriber,
-/// job, bridge or import. It opens neither the backend of `builder` nor tables outside the data directory.
+/// job, bridge or import. It does not open the backend of `builder`, and only reads the schemas of tables outside the
+/// data directory.
 ///
 /// `dir` is a directory of backups, of which `which` chooses one, or the data directory of a stopped node. It is only
 /// read. The copy is made in the new directory `copy`, which the caller deletes.
@@ -105,7 +106,7 @@ fn check<'a>(
     Box::pin(async move {
         let copy = PrivateCopy::make(dir, which, copy).await?;
         let backend = AnyBackend::new(DataDir::new(&copy.data_dir));
-        match builder.try_start(copy.node.clone(), backend).await {
+        match builder.try_start(copy.node.clone(), backend, copy.original).await {
             Ok(trial) => with_events(trial, &copy),
             Err(error) => {
                 let refusals = error.faults().iter().map(ToString::to_string).collect();
@@ -119,13 +120,29 @@ fn check<'a>(
 fn with_events(trial: Trial, copy: &PrivateCopy) -> crate::Result<ReleaseCheck> {
     let readers = EventReaders::from(trial.history_types);
     let mut unreadable = BTreeMap::new();
+    let mut unknown = BTreeSet::new();
     let read = check_events(&copy.backups, Some(copy.which), &readers, |event| {
+        // Nothing meets the events of a removed aggregate, or of one that a later release has added. If it was renamed
+        // instead, the catalog has refused the start.
+        if readers.is_unaware_of(&event.name, event.stream.category()) {
+            unknown.insert(key_text(event.stream.category()).into_owned());
+            return Ok(());
+        }
         let kind = (event.name.clone(), event.schema);
         unreadable.entry(kind).or_insert_with(|| UnreadableEvents::beginning_with(event)).count +=
             1;
         Ok(())
     })?;
 
+    let mut warnings = [trial.jobs.warnings, trial.warnings].concat();
+    if !trial.has_catalog {
+        warnings.extend(unknown.iter().map(|category| {
+            format!(
+                "no type reads some events of `{category}`. If they or their aggregate are renamed, keep the stored \
+                 names: this journal has no catalog yet, so the start does not notice a rename"
+            )
+        }));
+    }
     Ok(ReleaseCheck {
         refusals: trial.refusals.iter().map(ToString::to_string).collect(),
         events: read.total().count,
@@ -134,7 +151,7 @@ fn with_events(trial: Trial, copy: &PrivateCopy) -> crate::Result<ReleaseCheck> 
         jobs: trial.jobs.sends,
         stuck: trial.jobs.failed,
         stuck_reasons: trial.jobs.findings,
-        warnings: [trial.jobs.warnings, trial.unchecked].concat(),
+        warnings,
         tenants: read.tenants,
     })
 }

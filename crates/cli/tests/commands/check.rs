@@ -1,5 +1,7 @@
 //! `check`: whether a release can run on a backup, a stopped node or a running one.
 
+mod tickets;
+mod verdicts;
 mod wallets;
 
 use std::error::Error;
@@ -120,29 +122,42 @@ async fn an_event_that_its_aggregate_does_not_fold_is_listed() -> Result<(), Box
     Ok(())
 }
 
-/// The database of production.
+/// The database of production. Another schema has made its rows of the journal with this incarnation.
 #[derive(Debug)]
-struct Production;
+struct Production(Option<u64>);
 
 impl TableBackend for Production {
     fn open(&self, _place: TablePlace) -> TableFuture<'_, Result<Arc<dyn TableStore>, TableError>> {
         std::process::abort()
     }
+
+    fn stored<'a>(&'a self, place: &'a TablePlace) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+        let has_other_schema = self.0 == Some(place.incarnation);
+        Box::pin(async move { if has_other_schema { Err(TableError::OtherSchema) } else { Ok(Vec::new()) } })
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_check_opens_no_outside_table_and_runs_no_subscriber() -> Result<(), Box<dyn Error>> {
+async fn a_check_only_reads_an_outside_table_and_runs_no_subscriber() -> Result<(), Box<dyn Error>> {
     let dir = tempfile::tempdir()?;
-    filled_node(dir.path()).await?.shutdown().await;
+    let node = filled_node(dir.path()).await?;
+    let incarnation = node.position().incarnation;
+    node.shutdown().await;
     let backups = dir.path().join("backups");
-    let release = first::builder()
-        .tables(Production)
-        .service(|wiring| first::Mails(wiring.table()))
-        .backup_every(std::time::Duration::from_secs(1), dir.path().join("scheduled"));
+    let release = |database: Production| {
+        first::builder()
+            .tables(database)
+            .service(|wiring| first::Mails(wiring.table()))
+            .backup_every(std::time::Duration::from_secs(1), dir.path().join("scheduled"))
+    };
 
-    let check = check_release(release, &backups, None, dir.path().join("copy")).await?;
+    let check = check_release(release(Production(None)), &backups, None, dir.path().join("1")).await?;
     assert!(check.passes(), "{check:?}");
-    assert!(check.warnings[0].contains("`fillings` was not checked"), "{check:?}");
+    assert!(check.warnings[0].contains("`fillings` were not checked"), "{check:?}");
     assert!(fs::metadata(dir.path().join("scheduled")).is_err());
+
+    let changed = release(Production(Some(incarnation)));
+    let check = check_release(changed, &backups, None, dir.path().join("2")).await?;
+    assert!(check.refusals.concat().contains("raise its version"), "{check:?}");
     Ok(())
 }

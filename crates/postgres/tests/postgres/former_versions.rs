@@ -65,6 +65,12 @@ async fn a_rebuild_is_stored_and_listed_beside_the_former_table() {
     assert_eq!(schemas(&server).await, ["sales_1_a", "sales_1_a_r1", "sales_1_b"]);
     let stored = backend.stored(&place).await.expect("listed");
     assert_eq!(Vec::from_iter(stored.iter().map(|found| found.rebuild)), [0, 1]);
+
+    place.schema = "create table other (id integer)";
+    let refused = backend.stored(&place).await.expect_err("its schema has changed");
+    assert!(refused.to_string().contains("another schema"), "{refused}");
+    place.version = 2;
+    assert_eq!(backend.stored(&place).await.expect("listed").len(), 2);
 }
 
 #[tokio::test]

@@ -37,6 +37,8 @@ pub(crate) struct NodeContext {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) journal: Arc<dyn Journal>,
     pub(crate) limits: Limits,
+    /// True if the command `check` only tries the start, on a copy of the data.
+    pub(crate) is_trial: bool,
     /// The salt for the ids of sagas, if the settings choose one in place of the journal's secret.
     pub(crate) saga_id_salt: Option<u64>,
     /// Puts time limits on futures, with one timer for all of them.

@@ -14,6 +14,7 @@ use std::mem::take;
 use catga_core::{AggregateState, StreamName, Tx};
 
 pub(crate) use self::author::{Author, HandlerRun};
+use super::indexes::Indexes;
 use crate::command::commit::Writes;
 use crate::command::people::keys::people_added;
 use crate::command::sends::SendOrigin;
@@ -128,7 +129,7 @@ pub(crate) async fn from_tx<A: Author>(
 
     // Indexes: the first use of an index is recorded.
     if !staged.indexes.is_empty() {
-        writes.records.extend(commands.indexes.records_for(&staged.indexes));
+        writes.records.extend(Indexes::records_for(&staged.indexes));
     }
 
     // Boundaries: the records for the streams that end or begin again.

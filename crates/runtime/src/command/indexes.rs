@@ -22,9 +22,8 @@ use crate::base::context::NodeContext;
 
 /// The record of an index has the key `catga.index/KIND/NAME`.
 ///
-/// Its value has the number of parts of the indexed values, a zero, and the eight bytes of the id of the build that has
-/// written it, if that is known. A stored record may also have a 1 as its second byte, which is ignored, or an empty
-/// value.
+/// Its value has the number of parts of the indexed values, and a zero. A stored record may also have other bytes after
+/// the first, which are ignored, or an empty value.
 const PREFIX: &str = "catga.index/";
 
 /// The key of a record that orders all changes to the list of indexes. An effect that records an index also rewrites
@@ -171,33 +170,25 @@ impl Indexes {
 
     /// The records that an effect writes when it is the first to use `indexes`.
     #[cold]
-    pub(crate) fn records_for(&self, indexes: &[IndexName]) -> Vec<RecordWrite> {
-        let build = self.build_bytes();
+    pub(crate) fn records_for(indexes: &[IndexName]) -> Vec<RecordWrite> {
         let index_records = indexes.iter().map(|name| {
             let key = Index::from(*name).key();
             let parts = name.parts().unwrap_or_default();
-            let mut value = vec![parts, 0];
-            value.extend(build.into_iter().flatten());
-            RecordWrite { key, value: Some(Bytes::from(value)) }
+            RecordWrite { key, value: Some(Bytes::from(vec![parts, 0])) }
         });
         let last_change =
             RecordWrite { key: StreamName::from_stored(LAST_CHANGE), value: Some(Bytes::new()) };
         index_records.chain([last_change]).collect()
     }
 
-    /// The id of this build, as a record has it.
-    fn build_bytes(&self) -> Option<[u8; 8]> {
-        self.node.host.build_id().map(u64::to_le_bytes)
-    }
-
-    /// True if this release has the recorded `index`, whose record has `value`. A program that declares no index shows
-    /// that by using it: on this node, or in the effect that has written the record.
-    fn is_in_release(&self, index: &Index, value: &[u8]) -> bool {
-        if !self.declared.is_empty() {
-            return self.declared.contains(index);
+    /// True if this release has the recorded `index`. A program that declares no index shows that by using it on this
+    /// node. That the same executable has recorded it shows nothing, since a name may come from the settings.
+    fn is_in_release(&self, index: &Index) -> bool {
+        if self.declared.is_empty() {
+            self.used.lock().contains(index)
+        } else {
+            self.declared.contains(index)
         }
-        self.used.lock().contains(index)
-            || self.build_bytes().is_some_and(|build| value.get(2..) == Some(build.as_slice()))
     }
 
     /// The declared indexes whose first use would be refused.
@@ -223,10 +214,8 @@ impl Indexes {
             });
         }
 
-        let mut same_sort =
-            recorded.iter().filter(|(other, _)| other.is_unique() == index.is_unique());
-        let Some((former, _)) = same_sort.find(|(other, value)| !self.is_in_release(other, value))
-        else {
+        let mut same_sort = recorded.keys().filter(|other| other.is_unique() == index.is_unique());
+        let Some(former) = same_sort.find(|other| !self.is_in_release(other)) else {
             return Ok(());
         };
         Err(Refusal {
@@ -236,7 +225,7 @@ impl Indexes {
             ),
             remedy: format!(
                 "if they are one index, restore the former. Otherwise declare both: add `.index({former})` to the \
-                 builder, also if it is no longer used"
+                 builder, also if it is no longer used, and `.index({index})`"
             ),
         })
     }

@@ -228,19 +228,22 @@ impl PauseGate {
             if let Some((offset, record)) = stored {
                 self.update(offset, record);
             }
-            self.update_hold(Hold::read(&*node.journal).await?);
+            self.update_hold(node, Hold::read(&*node.journal).await?);
             Ok(())
         })
     }
 
     /// Adopts what is new in `read`, and wakes the watches.
-    fn update_hold(&self, read: Hold) {
+    fn update_hold(&self, node: &NodeContext, read: Hold) {
         let mut hold = self.hold.lock();
         if !hold.merge(read) {
             return;
         }
         self.is_held.store(hold.lasts(), Ordering::Release);
-        if let Some(finding) = hold.finding() {
+        // The copy of a trial is held as each restored journal is, and nobody is to resume it.
+        if let Some(finding) = hold.finding()
+            && !node.is_trial
+        {
             tracing::error!("{finding}");
         }
         // The scheduler watches the record of `resume` itself, so this need not cause a scan.

@@ -155,9 +155,11 @@ pub(crate) fn unread_field(name: &str, past: Option<u32>, field: &str) -> Fault 
         None => "its `#[command(…)]`".to_owned(),
         Some(version) => format!("the `#[past(…)]` of its version {version}"),
     };
+    let stored_name = field.rsplit('.').next().unwrap_or(field);
     let message = format!(
-        "`{name}` has a value in `{field}`, which this release would drop; run a release that has it, or if it was \
-         removed on purpose, add `retired = [\"{field}\"]` to {attribute}"
+        "`{name}` has a value in `{field}`, which this release would drop; run a release that has it. If it is \
+         renamed, keep its stored name with `#[serde(rename = \"{stored_name}\")]`. If it was removed on purpose, add \
+         `retired = [\"{field}\"]` to {attribute}"
     );
     Fault::new(FaultCode::UpgradePending, message)
 }

@@ -61,10 +61,14 @@ pub struct Rehearsal {
     pub warnings: Vec<String>,
 }
 
-/// Checks all sagas and sends in `journal`, without a running node.
-pub(crate) async fn rehearse(catalog: Catalog, journal: &dyn Journal) -> Result<Rehearsal, Fault> {
+/// Checks all sagas and sends in `journal`, without a running node. Other programs run the `foreign` commands.
+pub(crate) async fn rehearse(
+    catalog: Catalog,
+    journal: &dyn Journal,
+    foreign: &[&str],
+) -> Result<Rehearsal, Fault> {
     let no_scheduler = None;
-    check_jobs(&Arc::new(catalog), journal, no_scheduler).await
+    check_jobs(&Arc::new(catalog), journal, no_scheduler, foreign).await
 }
 
 /// Checks the waiting sends, and then the open sagas.
@@ -75,6 +79,7 @@ async fn check_jobs(
     catalog: &Arc<Catalog>,
     journal: &dyn Journal,
     scheduler: Option<&Scheduler>,
+    foreign: &[&str],
 ) -> Result<Rehearsal, Fault> {
     let mut rehearsal = Rehearsal::default();
     // A journal that implements no journal time has no sends or sagas.
@@ -95,7 +100,7 @@ async fn check_jobs(
     // With balanced execution, jobs run on any node that has their handler. So skip the commands that this build does
     // not know: another node may handle them.
     let is_balanced = commands.is_some_and(|commands| commands.balancer.balance.is_some());
-    let must_check = |command: &str| !is_balanced || catalog.get(command).is_ok();
+    let must_check = |command: &str| catalog.get(command).is_ok() || !(is_balanced || foreign.contains(&command));
 
     let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
     while is_within_limits(rehearsal.sends)
@@ -196,7 +201,7 @@ struct FailedRehearsal {
 
 /// Rehearses on a running node, and raises or clears the finding `rehearsal-failed`. Returns `None` if nothing failed.
 async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
-    let checked = check_jobs(&scheduler.catalog, scheduler.journal(), Some(scheduler)).await;
+    let checked = check_jobs(&scheduler.catalog, scheduler.journal(), Some(scheduler), &[]).await;
     let repeat_after = if checked.is_ok() { REPEAT_INTERVAL } else { RETRY_INTERVAL };
     // A journal that cannot be read counts as one failed job.
     let Rehearsal { failed, findings, warnings, .. } = checked.unwrap_or_else(|fault| Rehearsal {
@@ -219,8 +224,8 @@ async fn rehearse_and_report(scheduler: &Scheduler) -> Option<FailedRehearsal> {
 }
 
 impl Rehearsal {
-    /// Counts the job `name` as failed if `result` is an error. `kind` is "send" or "saga".
-    fn add_result(&mut self, kind: &str, name: &str, result: Result<(), String>) {
+    /// Counts the job `name` as failed if `result` is an error. `kind` is "send", "saga" or "subscriber".
+    pub(crate) fn add_result(&mut self, kind: &str, name: &str, result: Result<(), String>) {
         if let Err(why) = result {
             self.failed += 1;
             if self.findings.len() < FINDINGS_MAX {

@@ -41,6 +41,11 @@ impl HistoryTypes {
         }
     }
 
+    /// The events and the aggregates with which the start compares the events that have no named type.
+    pub fn linked(&self) -> (Vec<EventShape>, Vec<LinkedAggregate>) {
+        self.declarations.linked_types()
+    }
+
     /// True if the program declares that it no longer reads `event`.
     pub fn is_retired(&self, event: &RecordedEvent) -> bool {
         self.declarations.is_retired(&event.name, event.meta.stream.category())

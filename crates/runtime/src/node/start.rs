@@ -45,7 +45,7 @@ pub(super) struct Starting {
     /// True if the program has settings, an inbox or an export, so that a journal in memory may be a mistake.
     pub(super) is_service: bool,
     pub(super) durability: Durability,
-    /// True if the start is only tried, on a copy of the data and without peers. A trial must reach nothing
+    /// True if the start is only tried, on a copy of the data and without peers. A trial must change nothing
     /// outside that copy, such as a database or the backups.
     pub(super) is_trial: bool,
     /// The salt for the ids of sagas, if the builder has chosen one.

@@ -53,6 +53,7 @@ mod fold_runner;
 #[cfg(test)]
 mod fuzz;
 mod held_effect;
+mod inspection;
 mod lag_limit;
 mod notes;
 mod opening;
@@ -75,6 +76,7 @@ use catga_core::{Offset, Position};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 
+pub(crate) use self::inspection::inspect;
 pub(crate) use self::copies::TableFile;
 pub(crate) use self::demand::TableReader;
 pub(crate) use self::opening::{open, open_rebuild};

@@ -66,10 +66,12 @@ fn a_schedule_of_a_command_with_the_name_of_another_prevents_the_start() {
 }
 
 #[test]
-fn a_copy_or_another_version_of_a_command_can_be_sent() {
+fn another_version_of_a_command_can_be_sent_and_a_namesake_cannot() {
     run(1, async |host| {
         let app = TestApp::start(&host, STRIKE).await;
-        app.transact(|tx| _ = tx.send(copy::Note::default())).await.expect("sent");
+        let namesake = app.transact(|tx| _ = tx.send(copy::Note::default())).await;
+        let failure = namesake.expect_err("refused");
+        assert!(failure.to_string().contains("give each its own `name`"), "{failure}");
         app.transact(|tx| _ = tx.send(copy::NoteV2::default())).await.expect("sent");
     });
 }

@@ -182,6 +182,20 @@ fn rollback_keeps_the_key_of_the_event_in_flight() {
 }
 
 #[test]
+fn declared_rename_is_never_reported_as_a_subscriber_without_owner() {
+    catga_testkit::run(8, async |host| {
+        let keys = Keys::default();
+        run(&host, charging::<0>(&keys)).await.shutdown().await;
+        let start = charging::<1>(&keys).host(host.clone()).data_dir("/data").start();
+        let node = start.await.expect("it starts");
+        for _ in 0..200 {
+            assert!(!has_finding(&node, "subscriber-without-owner"));
+            host.sleep(Duration::from_millis(10)).await;
+        }
+    });
+}
+
+#[test]
 fn undeclared_rename_is_refused_and_the_former_release_still_starts() {
     catga_testkit::run(8, async |host| {
         let keys = Keys::default();

@@ -42,6 +42,10 @@ impl EventTypes {
         self.aggregates.contains_key(category)
     }
 
+    pub(super) fn has_event(&self, name: &str) -> bool {
+        self.events.contains_key(name)
+    }
+
     /// The result of each type that reads `event`. With `must_be_whole`, a type fails if it would drop a value.
     pub(super) fn read(
         &self,
@@ -92,8 +96,9 @@ fn check_whole(shape: &EventShape, event: &RecordedEvent) -> Result<(), String> 
     };
     let stored_name = path.rsplit('.').next().unwrap_or(&path);
     Err(format!(
-        "its type would drop the value of `{path}`; if it is renamed, keep its stored name with \
-         `#[serde(rename = \"{stored_name}\")]`. If it is removed, add `retired = [\"{path}\"]` to {place}"
+        "its type would drop the value of `{path}`; if a later release has added it, run that one. If it is renamed, \
+         keep its stored name with `#[serde(rename = \"{stored_name}\")]`. If it is removed, add \
+         `retired = [\"{path}\"]` to {place}"
     ))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use catga_core::{
     Aggregate, Durable, Event, EventShape, Handle, LinkedAggregate, Plain, Projection,
     RecordedEvent, Registrar, Request, Service, Stream, StreamName, Subscriber, TableProjection,
-    key_text, linked_aggregates, linked_events,
+    key_text,
 };
 use catga_runtime::HistoryTypes;
 
@@ -76,10 +76,11 @@ impl From<HistoryTypes> for EventReaders {
         for event in &types.events {
             readers.named.add_event(*event);
         }
-        for aggregate in linked_aggregates() {
+        let (linked_events, linked_aggregates) = types.linked();
+        for aggregate in linked_aggregates {
             readers.linked.add_aggregate(aggregate);
         }
-        for event in linked_events() {
+        for event in linked_events {
             readers.linked.add_event(event);
         }
         readers.tenants = DeclaredTenants {
@@ -179,6 +180,11 @@ impl EventReaders {
 
     pub(super) fn has_aggregate(&self, category: &str) -> bool {
         self.named.has_aggregate(category) || self.linked.has_aggregate(category)
+    }
+
+    /// True if the program has neither a type for the events called `name` nor the aggregate `category`.
+    pub(in crate::tools) fn is_unaware_of(&self, name: &str, category: &str) -> bool {
+        !(self.named.has_event(name) || self.linked.has_event(name) || self.has_aggregate(category))
     }
 
     /// Reads `event` as all its readers do, without running the methods that fold it.

@@ -29,6 +29,8 @@ const SELECT_SCHEMAS: &str = "select nspname::text from pg_catalog.pg_namespace 
                               where has_schema_privilege(oid, 'usage') order by 1";
 
 /// Lists all versions and rebuilds of a table that belong to the incarnation of `place`.
+///
+/// It writes nothing, so the command `check` learns here that the rows of `place` were made by another schema.
 pub(crate) async fn stored_places(
     session: &Session,
     place: &TablePlace,
@@ -40,7 +42,27 @@ pub(crate) async fn stored_places(
         let schema: String = row.try_get(0).map_err(failed)?;
         places.extend(parse(place, &schema).filter(|other| other.incarnation == place.incarnation));
     }
+
+    let candidates = places.iter().filter(|other| other.version == place.version && other.rebuild >= place.rebuild);
+    if let Some(newest) = candidates.max_by_key(|other| other.rebuild)
+        && let Some(found) = stored_hash(session, newest).await.map_err(failed)?
+        && found != format!("{:016x}", place.schema_hash())
+    {
+        return Err(TableError::OtherSchema);
+    }
     Ok(places)
+}
+
+/// The hash of the schema that has made the rows at `place`; `None` if it has no table of Catga.
+async fn stored_hash(session: &Session, place: &TablePlace) -> Result<Option<String>, Error> {
+    let client = &session.client;
+    let progress = format!("{}.catga_progress", quoted(&schema_name(place), '"'));
+    let exists = client.query_one("select to_regclass($1) is not null", &[&progress]).await?;
+    if !exists.try_get::<_, bool>(0)? {
+        return Ok(None);
+    }
+    let row = client.query_opt(&format!("select schema_hash from {progress}"), &[]).await?;
+    row.map(|row| row.try_get(0)).transpose()
 }
 
 /// Removes the unused schemas of former versions of a table. Schemas of other incarnations stay, since another cluster

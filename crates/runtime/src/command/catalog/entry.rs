@@ -9,7 +9,6 @@ use catga_core::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 use catga_host::BoxFuture;
 
 use super::AttemptResult;
-use crate::base::message_type::without_path;
 use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::CurrentJob;
@@ -107,21 +106,16 @@ impl CatalogEntry {
         self.check_sender(&command.name, command.rust_name, command.schema)
     }
 
-    /// Fails if the Rust type `sent`, which has `version` of the command `name`, is unrelated to the handler's type.
-    ///
-    /// It is related if the two differ only in their module, as `a::Charge` and `b::Charge` do, or if it has another
-    /// version.
+    /// Fails if `sent` and the handler's type are two Rust types for the same `version` of the command `name`. Equal
+    /// names and fields do not show that `billing::Cancel` means the same as `shipping::Cancel`.
     pub(crate) fn check_sender(&self, name: &str, sent: &str, version: u32) -> Result<(), String> {
         let handled = self.rust_name;
-        if sent == handled
-            || version != self.schemas.version
-            || without_path(sent) == without_path(handled)
-        {
+        if sent == handled || version != self.schemas.version {
             return Ok(());
         }
         Err(format!(
             "`{sent}` is sent as `{name}`, so the handler of `{handled}` would run it; give each its own `name`, or if \
-             they are one command, give both types the same name"
+             they are one command, send `{handled}`"
         ))
     }
 }

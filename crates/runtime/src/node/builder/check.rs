@@ -38,7 +38,8 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
 impl Builder {
     /// Tries the start of the node `name` on `copy`, which it changes. Of the configuration it takes only the limits
-    /// and the like: the other settings name the real journal and the real backups.
+    /// and the like: the other settings name the real journal and the real backups. `original` is the incarnation of
+    /// that journal.
     ///
     /// # Errors
     /// When the builder is invalid, or `copy` cannot be opened.
@@ -47,6 +48,7 @@ impl Builder {
         mut self,
         name: NodeName,
         copy: AnyBackend,
+        original: u64,
     ) -> BoxFuture<'static, Result<Trial, StartError>> {
         if let Some(apply) = self.options.config_override.take() {
             self.options.config_override = Some(Box::new(|node: &mut Overridable| {
@@ -58,7 +60,7 @@ impl Builder {
         let mut builder = self.into_untyped().apply_config();
         builder.options.name = Some(name);
         builder.backend = copy;
-        Box::pin(async move { Ok(Box::pin(builder.open().await?.try_out()).await) })
+        Box::pin(async move { Ok(Box::pin(builder.open().await?.try_out(original)).await) })
     }
 
     /// Constructs the services, and returns the types with which the program reads its events.

@@ -62,7 +62,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
         let rehearsal = async {
             // Waits until the journal has applied everything that is committed, so that no open saga is missed.
             journal.head(ReadLevel::Linearizable).await?;
-            rehearse(assembly.catalog, &*journal).await
+            rehearse(assembly.catalog, &*journal, &[]).await
         };
         let rehearsal = Box::pin(rehearsal).await;
 

@@ -103,6 +103,7 @@ impl Starting {
             host: host.clone(),
             journal: journal.clone(),
             limits: self.limits.clone(),
+            is_trial: self.is_trial,
             saga_id_salt: self.saga_id_salt,
             deadlines,
             peers: self.parts.peers.clone(),

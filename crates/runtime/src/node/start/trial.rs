@@ -2,15 +2,15 @@
 //! handler, subscriber, job, bridge or import runs.
 
 use std::mem::take;
-use std::sync::Arc;
 
-use catga_core::{Offset, ReadLevel};
+use catga_core::{Fault, Offset, ReadLevel, TableError};
 
 use super::Starting;
+use crate::command::releases::catalog::StoredCatalog;
 use crate::maintenance::rehearsal::rehearse;
 use crate::node::history_types::HistoryTypes;
 use crate::views::known_views::check_new;
-use crate::views::tables::TableState;
+use crate::views::tables;
 use crate::{Rehearsal, StartFault};
 
 /// What the start of a node would meet on some data.
@@ -21,52 +21,84 @@ pub struct Trial {
     pub refusals: Vec<StartFault>,
     /// The result of rehearsing the open sagas and jobs.
     pub jobs: Rehearsal,
-    /// A warning for each thing that could not be checked, since it is outside the copy.
-    pub unchecked: Vec<String>,
+    /// What may fail later, and what could not be checked since it is outside the copy.
+    pub warnings: Vec<String>,
+    /// True if the journal has a catalog, with which the start has compared the release.
+    pub has_catalog: bool,
     /// The types with which the caller reads the events.
     pub history_types: HistoryTypes,
 }
 
 impl Starting {
-    pub(in crate::node) async fn try_out(mut self) -> Trial {
-        let history_types = HistoryTypes::of(&self.assembly);
-        let outside_tables = self.skip_outside_tables();
-        let journal = self.parts.journal.clone();
-
-        // Waits until the journal has applied everything, so that no record is missed.
-        let head = journal.head(ReadLevel::Linearizable).await;
-        let mut refusals = Vec::from_iter(head.err().map(StartFault::Journal));
-        let imports = Box::pin(self.assembly.applications.unchecked_imports(&*journal)).await;
-        let mut unchecked = imports.unwrap_or_else(|fault| {
-            refusals.push(StartFault::Journal(fault));
-            Vec::new()
-        });
-        for table in &outside_tables {
-            let name = table.definition.name;
-            unchecked.push(format!(
-                "the table `{name}` was not checked, since its database is outside the backup"
-            ));
-            refusals.extend(check_new(&*journal, &table.provenance, Offset::ZERO).await.err());
+    /// `original` is the incarnation of the journal that was copied.
+    pub(in crate::node) async fn try_out(mut self, original: u64) -> Trial {
+        let mut trial = Trial {
+            refusals: Vec::new(),
+            jobs: Rehearsal::default(),
+            warnings: Vec::new(),
+            has_catalog: false,
+            history_types: HistoryTypes::of(&self.assembly),
+        };
+        if let Err(fault) = Box::pin(self.try_stages(&mut trial, original)).await {
+            trial.refusals.push(StartFault::Journal(fault));
         }
-        if let Err(error) = Box::pin(self.prepare()).await {
-            refusals.extend_from_slice(error.faults());
+        self.abandon().await;
+        trial
+    }
+
+    async fn try_stages(&mut self, trial: &mut Trial, original: u64) -> Result<(), Fault> {
+        let journal = self.parts.journal.clone();
+        // Waits until the journal has applied everything, so that no record is missed.
+        journal.head(ReadLevel::Linearizable).await?;
+
+        let declarations = self.assembly.declarations();
+        let stored = StoredCatalog::read(&*journal).await?;
+        trial.has_catalog = !stored.releases.is_empty();
+        trial.warnings = Box::pin(self.assembly.applications.unchecked_imports(&*journal)).await?;
+        trial.warnings.extend(declarations.later_answers(&stored));
+        Box::pin(self.try_outside_tables(trial, original)).await;
+
+        match Box::pin(self.prepare()).await {
+            Ok(resumed) => {
+                let outdated = resumed.commands.releases.outdated();
+                trial.refusals.extend(outdated.map(|fault| StartFault::Release {
+                    problem: "the node would run no command, read model or job".to_owned(),
+                    remedy: fault.message().to_owned(),
+                }));
+            }
+            Err(error) => trial.refusals.extend_from_slice(error.faults()),
         }
 
         let catalog = take(&mut self.assembly.catalog);
-        let jobs = Box::pin(rehearse(catalog, &*journal)).await.unwrap_or_else(|fault| {
-            refusals.push(StartFault::Journal(fault));
-            Rehearsal::default()
-        });
-
-        self.abandon().await;
-        Trial { refusals, jobs, unchecked, history_types }
+        let foreign = declarations.foreign_commands(&stored);
+        trial.jobs = Box::pin(rehearse(catalog, &*journal, &foreign)).await?;
+        for subscription in self.assembly.subscriptions.all() {
+            let pause = Box::pin(subscription.foresee_pause(&*journal)).await?;
+            trial.jobs.add_result("subscriber", subscription.name(), pause.map_or(Ok(()), Err));
+        }
+        Ok(())
     }
 
-    /// Keeps the start from opening the tables of a database that is not in the copy, and returns those tables. Only a
-    /// database that can copy its tables keeps them in the data directory.
-    fn skip_outside_tables(&mut self) -> Vec<Arc<TableState>> {
+    /// Keeps the start from opening the tables of a database that is not in the copy, and only reads their schemas.
+    /// Only a database that can copy its tables keeps them in the data directory.
+    async fn try_outside_tables(&mut self, trial: &mut Trial, original: u64) {
         let wiring = &mut self.assembly.wiring;
         let outside = wiring.table_backend.take_if(|backend| backend.copies().is_none());
-        if outside.is_some() { wiring.tables.clone() } else { Vec::new() }
+        let Some(backend) = outside else { return };
+        for table in &wiring.tables {
+            let name = table.definition.name;
+            match tables::inspect(table, &backend, &*self.host, &self.limits, original).await {
+                Ok(()) => trial.warnings.push(format!(
+                    "the statements and rows of the table `{name}` were not checked, since its database is outside \
+                     the backup"
+                )),
+                Err(error @ TableError::OtherSchema) => {
+                    trial.refusals.push(StartFault::Table { name, reason: error.to_string() });
+                }
+                Err(error) => trial.warnings.push(format!("the table `{name}` was not checked: {error}")),
+            }
+            let checked = check_new(&*self.parts.journal, &table.provenance, Offset::ZERO).await;
+            trial.refusals.extend(checked.err());
+        }
     }
 }

@@ -9,14 +9,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use catga_core::{Fault, Offset, RecordedEvent};
-use catga_journal::{Filter, Page, RecordWatch};
+use catga_journal::{Filter, Journal, Page, RecordWatch};
 use parking_lot::Mutex;
 
 use super::former_names::interned;
 use super::releases::{Release, Releases};
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
-use crate::subscribers::Subscription;
+use crate::history::search::find_event;
+use crate::subscribers::cursors::cursor::EventPosition;
+use crate::subscribers::cursors::progress::read_progress;
+use crate::subscribers::{PAGE, Subscription};
 use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
 
 /// The types of events that one subscriber takes in any release.
@@ -107,6 +110,32 @@ impl Subscription {
         }
     }
 
+    /// Why the subscriber would pause, if an event that only another release takes is due at its cursor in `journal`.
+    pub(crate) async fn foresee_pause(&self, journal: &dyn Journal) -> Result<Option<String>, Fault> {
+        let names = self.events_of_all_releases();
+        if !self.is_cluster_wide() || names == self.events {
+            return Ok(None);
+        }
+        let Some(recorded) = read_progress(journal, self.name).await? else { return Ok(None) };
+        let progress = recorded.progress;
+        let is_awaited = |event: &RecordedEvent| {
+            !self.events.contains(&&*event.name) && progress.is_due(EventPosition::of(event))
+        };
+        let end = journal.applied().get();
+        let filter = Filter::Names(names);
+        let (found, _) =
+            find_event(journal, progress.cursor.upto, end, &filter, PAGE, &is_awaited).await?;
+        Ok(found.map(|event| self.why_it_waits(&event.name)))
+    }
+
+    fn why_it_waits(&self, event: &str) -> String {
+        let subscriber = self.name;
+        format!(
+            "`{subscriber}` takes `{event}` only in another release, and waits until that runs; if it no longer \
+             needs these events, add `.retired_subscription(\"{subscriber}\", \"{event}\")` to the builder"
+        )
+    }
+
     /// Checks that the subscriber takes `event` in this release.
     ///
     /// # Errors
@@ -119,10 +148,7 @@ impl Subscription {
             return Ok(());
         }
         if self.events_of_all_releases().contains(&name) {
-            return Err(DeliveryError::Unreadable(WorkError::plain(format!(
-                "`{subscriber}` takes `{name}` only in another release, and waits until that runs; if it no longer \
-                 needs these events, add `.retired_subscription(\"{subscriber}\", \"{name}\")` to the builder"
-            ))));
+            return Err(DeliveryError::Unreadable(WorkError::plain(self.why_it_waits(name))));
         }
         Err(DeliveryError::Permanent(WorkError::plain(format!(
             "`{subscriber}` no longer takes `{name}`; retry the event in a release that does, or discard it"

@@ -73,8 +73,13 @@ impl ForeignCursors {
         own: Vec<Arc<Subscription>>,
     ) {
         let watch = commands.node.journal.watch_records(PREFIX);
-        let is_own =
-            |name: &str| own.iter().any(|subscription| subscription.cursor_names().contains(&name));
+        // The successor in a declared rename is about to take the cursor over, and reports if it cannot.
+        let is_own = |name: &str| {
+            own.iter().any(|subscription| {
+                subscription.cursor_names().contains(&name)
+                    || subscription.renamed_from().contains(&name)
+            })
+        };
         loop {
             match read_subscribers_except(&*commands.node.journal, &is_own).await {
                 Ok(foreign) => {

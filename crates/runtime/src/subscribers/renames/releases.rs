@@ -247,6 +247,13 @@ impl<'a> Releases<'a> {
             && !releases.any(|release| release.is_of_same_program(self.own))
     }
 
+    /// The subscribers with `each = "node"` of the latest recorded release of this program.
+    pub(super) fn latest_on_nodes(&self) -> BTreeSet<&str> {
+        let latest = self.that_concern(false).last();
+        let taken = latest.into_iter().flat_map(|release| &release.subscriptions);
+        taken.filter(|taken| !taken.is_cluster_wide).map(|taken| &*taken.subscriber).collect()
+    }
+
     /// True if a release with the subscriber `newer`, with `each = "node"`, has retired the subscriber `former`.
     pub(super) fn has_replaced(&self, newer: &str, former: &str) -> bool {
         self.recorded.iter().any(|release| {

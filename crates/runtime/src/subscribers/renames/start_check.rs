@@ -18,6 +18,7 @@ use super::event_names::EventNames;
 use super::former_names::interned;
 use super::ownerless::recorded_subscribers;
 use super::releases::{Names, PREFIX, Release, Releases};
+use crate::base::context::NodeContext;
 use crate::base::failure_events::is_failure_event;
 use crate::command::Commands;
 use crate::command::balance::Announcement;
@@ -46,6 +47,8 @@ struct Check<'a> {
     subscriptions: &'a Subscriptions,
     journal: &'a dyn Journal,
     releases: &'a Releases<'a>,
+    /// A backup has no cursor files, so a trial infers them from the recorded releases.
+    is_trial: bool,
 }
 
 impl Subscriptions {
@@ -62,7 +65,7 @@ impl Subscriptions {
         // An outdated release delivers nothing.
         if faults.is_empty() && !self.all.is_empty() && commands.releases.outdated().is_none() {
             let own = Arc::new(Release::of(self, announcement.as_ref()));
-            match self.compare(&*commands.node.journal, own, store, &mut faults).await {
+            match self.compare(&commands.node, own, store, &mut faults).await {
                 Ok(compared) => checked = compared,
                 Err(fault) => faults.push(StartFault::Journal(fault)),
             }
@@ -72,14 +75,15 @@ impl Subscriptions {
 
     async fn compare(
         &self,
-        journal: &dyn Journal,
+        node: &NodeContext,
         own: Arc<Release>,
         store: Option<&CursorStore>,
         faults: &mut Vec<StartFault>,
     ) -> Result<CheckedRelease, Fault> {
+        let journal = &*node.journal;
         let watches = Vec::from_iter(self.all.iter().map(|_| journal.watch_records(PREFIX)));
         let releases = Releases::read(journal, &own).await?;
-        let check = Check { subscriptions: self, journal, releases: &releases };
+        let check = Check { subscriptions: self, journal, releases: &releases, is_trial: node.is_trial };
         let gone_from_journal = check.gone_from_journal().await?;
         let gone_from_disk = store.map(|store| check.gone_from_disk(store)).transpose()?;
 
@@ -121,6 +125,12 @@ impl Check<'_> {
     /// The subscribers with a usable cursor in `store` that this program neither has nor mentions.
     fn gone_from_disk(&self, store: &CursorStore) -> Result<Vec<String>, Fault> {
         let own = self.subscriptions.node_cursor_names();
+        if self.is_trial {
+            let gone = self.releases.latest_on_nodes().into_iter().filter(|name| {
+                own.iter().all(|own| own != name) && !self.subscriptions.declarations.mentions(name)
+            });
+            return Ok(gone.map(str::to_owned).collect());
+        }
         let mut files = store.others(&own).map_err(|error| unreadable(&error))?;
         files.retain(|name, path| {
             !self.subscriptions.declarations.mentions(name)
@@ -218,7 +228,7 @@ impl Check<'_> {
             return Ok(predecessors);
         }
         // Another node may have recorded this release. So only this node's files tell whether the subscriber is new.
-        let mut has_run = false;
+        let mut has_run = self.is_trial && !self.releases.event_sets(names).is_empty();
         for &name in &names.all {
             let key =
                 CursorKey { subscriber: interned(name), incarnation: self.journal.incarnation() };

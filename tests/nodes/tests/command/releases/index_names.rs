@@ -178,41 +178,31 @@ async fn a_module_declares_its_own_indexes() {
 #[test]
 fn a_program_without_declarations_works_and_cannot_rename_an_index() {
     run(1, async |host| {
-        let start = async |builder: Builder, build| {
-            host.set_build_id(build);
+        // One executable may take the name from its settings.
+        host.set_build_id(1);
+        let start = async |builder: Builder| {
             builder.host(host.clone()).data_dir("/data").start().await.expect("it starts")
         };
-        let node = start(undeclared(EMAILS, HASHES), 1).await;
+        let node = start(undeclared(EMAILS, HASHES)).await;
         assert_eq!(node.send(Register(1)).await, Ok(()));
         assert_eq!(node.send(Register(2)).await, Err(Taken.into()));
         assert_eq!(node.health().findings, []);
         node.shutdown().await;
 
-        let node = start(undeclared(RENAMED, HASHES), 2).await;
+        let node = start(undeclared(RENAMED, HASHES)).await;
         assert_refuses(&node, r#"Unique::new("user/e-mail")"#).await;
     });
 }
 
 #[test]
 fn a_program_without_declarations_may_have_two_unique_indexes() {
-    // A host with the build 0 knows no id.
-    for (build, is_restarted) in [(0, false), (1, false), (1, true)] {
-        run(1, async move |host| {
-            host.set_build_id(build);
-            let start = async || {
-                let builder = undeclared(EMAILS, HASHES).service(|_| Names).host(host.clone());
-                builder.data_dir("/data").start().await.expect("it starts")
-            };
-            let mut node = start().await;
-            assert_eq!(node.send(Register(1)).await, Ok(()));
-            if is_restarted {
-                node.shutdown().await;
-                node = start().await;
-            }
-            assert_eq!(node.send(ClaimName(1)).await, Ok(()));
-            assert_eq!(node.send(ClaimName(2)).await, Err(Taken.into()));
-        });
-    }
+    run(1, async |host| {
+        let builder = undeclared(EMAILS, HASHES).service(|_| Names).host(host.clone());
+        let node = builder.start().await.expect("it starts");
+        assert_eq!(node.send(Register(1)).await, Ok(()));
+        assert_eq!(node.send(ClaimName(1)).await, Ok(()));
+        assert_eq!(node.send(ClaimName(2)).await, Err(Taken.into()));
+    });
 }
 
 #[tokio::test]

@@ -51,18 +51,12 @@ impl Declarations {
         let predecessor = stored.predecessor(&self.release);
         let mut refusals = Vec::new();
         for entry in &stored.entries {
-            let found = match (entry.kind, self.answers.get(entry.name.as_str())) {
-                (EntryKind::Event, _) => {
-                    let mut found = self.compare_event(entry, predecessor);
-                    let named = self.named.events.iter();
-                    found.extend(named.filter_map(|event| missed_past(event, entry, stored)));
-                    found
-                }
-                (EntryKind::Reply, Some(answers)) => compare_reply(entry, answers),
-                (EntryKind::Rejection, Some(answers)) => compare_rejection(entry, answers),
-                // Nothing reads the answers of a command that is gone.
-                _ => Vec::new(),
-            };
+            let mut found = self.compare_answer(entry);
+            if entry.kind == EntryKind::Event {
+                found.extend(self.compare_event(entry, predecessor));
+                let named = self.named.events.iter();
+                found.extend(named.filter_map(|event| missed_past(event, entry, stored)));
+            }
             for refusal in found {
                 if !refusals.contains(&refusal) {
                     refusals.push(refusal);
@@ -70,6 +64,39 @@ impl Declarations {
             }
         }
         refusals
+    }
+
+    /// A warning for each difference between the answers that later releases have stored and the types of this one.
+    /// Only a rollback starts despite those.
+    pub(crate) fn later_answers(&self, stored: &StoredCatalog) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for entry in stored.entries.iter().filter(|_| stored.knows(&self.release)) {
+            let found = self.compare_answer(entry).into_iter();
+            warnings.extend(found.map(|Refusal { name, problem, .. }| {
+                format!("a retry of a `{name}` that a later release has answered may fail: {problem}")
+            }));
+        }
+        warnings.dedup();
+        warnings
+    }
+
+    fn compare_answer(&self, entry: &StoredEntry) -> Vec<Refusal> {
+        match (entry.kind, self.answers.get(entry.name.as_str())) {
+            (EntryKind::Reply, Some(answers)) => compare_reply(entry, answers),
+            (EntryKind::Rejection, Some(answers)) => compare_rejection(entry, answers),
+            // Nothing reads the answers of a command that is gone.
+            _ => Vec::new(),
+        }
+    }
+
+    /// The commands that only other programs on the journal handle.
+    pub(crate) fn foreign_commands<'a>(&self, stored: &'a StoredCatalog) -> Vec<&'a str> {
+        let (own, foreign): (Vec<_>, Vec<_>) =
+            stored.releases.iter().partition(|release| release.is_related_to(&self.release));
+        // A release that is related to none may be any of them with all its handlers renamed.
+        let parts = foreign.into_iter().filter(|_| !own.is_empty()).flat_map(|other| &other.parts);
+        let parts = parts.filter(|part| own.iter().all(|release| !release.parts.contains(part)));
+        parts.filter_map(|part| part.strip_prefix("handler/")).collect()
     }
 
     fn compare_event(&self, entry: &StoredEntry, before: Option<&StoredRelease>) -> Vec<Refusal> {

@@ -197,6 +197,12 @@ impl Declarations {
         named.iter().chain(self.linked.events.iter().filter(move |event| !is_named(event)))
     }
 
+    /// The events and the aggregates of the executable that belong to the program.
+    pub(crate) fn linked_types(&self) -> (Vec<EventShape>, Vec<LinkedAggregate>) {
+        let aggregates = self.linked.aggregates.iter().map(|(aggregate, _)| *aggregate);
+        (self.linked.events.clone(), aggregates.collect())
+    }
+
     /// As [`events`](Self::events), without the linked types that compete with another type for their events.
     pub(super) fn certain_events(&self) -> impl Iterator<Item = &EventShape> {
         let named = &self.named.events;

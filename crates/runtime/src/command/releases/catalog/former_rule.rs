@@ -15,11 +15,11 @@ use super::{JournalCatalog, Refusal};
 const PAGE: usize = 1000;
 
 impl JournalCatalog {
-    /// Refuses each type of the builder that would skip such events.
+    /// Refuses each type of the program that would skip such events.
     pub(super) async fn refusals_by_former_rule(&self) -> Result<Vec<Refusal>, Fault> {
         let end = self.journal.applied().get();
         let mut refusals = Vec::new();
-        for event in &self.declarations.named.events {
+        for event in self.declarations.certain_events() {
             let [own] = event.categories else { continue };
             if event.version > 1 || event.names.iter().any(|name| *name != event.name) {
                 for (name, category) in self.skipped_by(event, end).await? {
@@ -46,7 +46,9 @@ impl JournalCatalog {
             let page = self.journal.page(after, &filter, PAGE).await?;
             for recorded in page.events.iter().filter(|recorded| is_skipped(event, recorded)) {
                 let category = key_text(recorded.meta.stream.category());
-                if !self.declarations.is_retired(&recorded.name, &category) {
+                if !self.declarations.is_retired(&recorded.name, &category)
+                    && !self.is_of_namesake(event, recorded)
+                {
                     skipped.insert((String::from(&*recorded.name), category.into_owned()));
                 }
             }
@@ -56,6 +58,14 @@ impl JournalCatalog {
             after = page.upto;
         }
         Ok(skipped)
+    }
+
+    /// True if `event` is only linked, and `recorded` is the event of another aggregate that has the same name.
+    fn is_of_namesake(&self, event: &EventShape, recorded: &RecordedEvent) -> bool {
+        let declarations = &self.declarations;
+        *recorded.name == *event.name
+            && declarations.named.events.iter().all(|named| named.id != event.id)
+            && declarations.events().any(|other| (other.is)(recorded))
     }
 }
 
