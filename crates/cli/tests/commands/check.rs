@@ -131,14 +131,20 @@ impl TableBackend for Production {
         std::process::abort()
     }
 
-    fn stored<'a>(&'a self, place: &'a TablePlace) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
+    fn stored<'a>(
+        &'a self,
+        place: &'a TablePlace,
+    ) -> TableFuture<'a, Result<Vec<TablePlace>, TableError>> {
         let has_other_schema = self.0 == Some(place.incarnation);
-        Box::pin(async move { if has_other_schema { Err(TableError::OtherSchema) } else { Ok(Vec::new()) } })
+        Box::pin(async move {
+            if has_other_schema { Err(TableError::OtherSchema) } else { Ok(Vec::new()) }
+        })
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_check_only_reads_an_outside_table_and_runs_no_subscriber() -> Result<(), Box<dyn Error>> {
+async fn a_check_only_reads_an_outside_table_and_runs_no_subscriber() -> Result<(), Box<dyn Error>>
+{
     let dir = tempfile::tempdir()?;
     let node = filled_node(dir.path()).await?;
     let incarnation = node.position().incarnation;
@@ -151,7 +157,8 @@ async fn a_check_only_reads_an_outside_table_and_runs_no_subscriber() -> Result<
             .backup_every(std::time::Duration::from_secs(1), dir.path().join("scheduled"))
     };
 
-    let check = check_release(release(Production(None)), &backups, None, dir.path().join("1")).await?;
+    let check =
+        check_release(release(Production(None)), &backups, None, dir.path().join("1")).await?;
     assert!(check.passes(), "{check:?}");
     assert!(check.warnings[0].contains("`fillings` were not checked"), "{check:?}");
     assert!(fs::metadata(dir.path().join("scheduled")).is_err());

@@ -100,7 +100,9 @@ async fn check_jobs(
     // With balanced execution, jobs run on any node that has their handler. So skip the commands that this build does
     // not know: another node may handle them.
     let is_balanced = commands.is_some_and(|commands| commands.balancer.balance.is_some());
-    let must_check = |command: &str| catalog.get(command).is_ok() || !(is_balanced || foreign.contains(&command));
+    let must_check = |command: &str| {
+        catalog.get(command).is_ok() || !(is_balanced || foreign.contains(&command))
+    };
 
     let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
     while is_within_limits(rehearsal.sends)

@@ -76,9 +76,9 @@ use catga_core::{Offset, Position};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 
-pub(crate) use self::inspection::inspect;
 pub(crate) use self::copies::TableFile;
 pub(crate) use self::demand::TableReader;
+pub(crate) use self::inspection::inspect;
 pub(crate) use self::opening::{open, open_rebuild};
 pub(crate) use self::operators::TableAdmin;
 pub(crate) use self::projector::{Judgement, TableProjector};

@@ -4,11 +4,11 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
+use catga::Builder;
+use catga::admin::Pausable;
 use catga::applications::{Export, Import, MemoryCalls, Shards};
 use catga::prelude::*;
 use catga::tools::{ReleaseCheck, check_release};
-use catga::Builder;
-use catga::admin::Pausable;
 
 use super::tickets::first::{Printer, RenamedPrinter, Sell};
 use super::tickets::with_vouchers::{Given, Mails};

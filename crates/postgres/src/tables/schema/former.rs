@@ -43,7 +43,9 @@ pub(crate) async fn stored_places(
         places.extend(parse(place, &schema).filter(|other| other.incarnation == place.incarnation));
     }
 
-    let candidates = places.iter().filter(|other| other.version == place.version && other.rebuild >= place.rebuild);
+    let candidates = places
+        .iter()
+        .filter(|other| other.version == place.version && other.rebuild >= place.rebuild);
     if let Some(newest) = candidates.max_by_key(|other| other.rebuild)
         && let Some(found) = stored_hash(session, newest).await.map_err(failed)?
         && found != format!("{:016x}", place.schema_hash())

@@ -19,8 +19,8 @@ use crate::command::Commands;
 use crate::history::search::find_event;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::progress::read_progress;
-use crate::subscribers::{PAGE, Subscription};
 use crate::subscribers::delivery::target::{DeliveryError, SubscriptionTarget};
+use crate::subscribers::{PAGE, Subscription};
 
 /// The types of events that one subscriber takes in any release.
 pub(crate) struct AllEvents {
@@ -111,7 +111,10 @@ impl Subscription {
     }
 
     /// Why the subscriber would pause, if an event that only another release takes is due at its cursor in `journal`.
-    pub(crate) async fn foresee_pause(&self, journal: &dyn Journal) -> Result<Option<String>, Fault> {
+    pub(crate) async fn foresee_pause(
+        &self,
+        journal: &dyn Journal,
+    ) -> Result<Option<String>, Fault> {
         let names = self.events_of_all_releases();
         if !self.is_cluster_wide() || names == self.events {
             return Ok(None);

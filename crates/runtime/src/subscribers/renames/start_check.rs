@@ -83,7 +83,8 @@ impl Subscriptions {
         let journal = &*node.journal;
         let watches = Vec::from_iter(self.all.iter().map(|_| journal.watch_records(PREFIX)));
         let releases = Releases::read(journal, &own).await?;
-        let check = Check { subscriptions: self, journal, releases: &releases, is_trial: node.is_trial };
+        let check =
+            Check { subscriptions: self, journal, releases: &releases, is_trial: node.is_trial };
         let gone_from_journal = check.gone_from_journal().await?;
         let gone_from_disk = store.map(|store| check.gone_from_disk(store)).transpose()?;
 

@@ -73,7 +73,9 @@ impl Declarations {
         for entry in stored.entries.iter().filter(|_| stored.knows(&self.release)) {
             let found = self.compare_answer(entry).into_iter();
             warnings.extend(found.map(|Refusal { name, problem, .. }| {
-                format!("a retry of a `{name}` that a later release has answered may fail: {problem}")
+                format!(
+                    "a retry of a `{name}` that a later release has answered may fail: {problem}"
+                )
             }));
         }
         warnings.dedup();
