@@ -2,6 +2,8 @@
 
 mod backlog;
 mod cancels;
+mod erasures;
+mod golden;
 mod inbox;
 mod options;
 mod restores;

@@ -108,6 +108,52 @@ fn restore_erases_a_discarded_message_again_and_keeps_a_retried_one() {
 }
 
 #[derive(Command, Serialize, Deserialize)]
+#[command(name = "clinic.admit")]
+struct Admit {}
+
+#[test]
+fn a_dead_letter_does_not_outlast_the_root_key_of_an_erased_person() {
+    catga_testkit::run(6, async |host| {
+        let queue = MemoryBroker::new().queue("in");
+        let start = async |root_keys: &[&str]| {
+            let keys = Vec::from_iter(root_keys.iter().map(|byte| byte.repeat(32))).join("\n");
+            let builder = ledger().host(host.clone()).service(|_| Clinic).data_dir("/data");
+            let builder = builder.take(Inbox::new(IN, queue.clone()).command::<Book>());
+            builder.personal_data(RootKeys::parse(&keys).expect("keys")).start().await.expect("it starts")
+        };
+        let node = start(&["01"]).await;
+        node.send(Admit {}).await.expect("admitted");
+        queue.push(message("before", &json!({ "account": "a", "number": ADDRESS })));
+        assert!(wait_until_letters(&node, IN, 1).await[0].error.contains(ADDRESS));
+        // Its key encrypts nothing, and no discard erases it.
+        queue.push(message("huge", &Book { note: "x".repeat(5 << 20), ..book("a", 1) }));
+        wait_until_letters(&node, IN, 2).await;
+        node.people().erase("ann", "a letter").await.expect("erased");
+        queue.push(message("of-erased", &Book { note: "erased".to_owned(), ..book("a", 2) }));
+        queue.push(message("after", &"no command"));
+        let letters = wait_until_letters(&node, IN, 4).await;
+
+        retry(&node, IN, &letters[0]).await;
+        let first = async || node.dead_letters(IN).await.expect("listed").remove(0);
+        wait_until(&node, "the retry has failed", async || !first().await.is_retried).await;
+        assert!(first().await.error.contains("a person was erased"), "{:?}", first().await);
+        node.shutdown().await;
+
+        let node = start(&["02", "01"]).await;
+        let why = node.rotate_person_keys().await.expect_err("two may have her data").to_string();
+        let named = format!("{} of `in`, {} of `in`", letters[0].position, letters[2].position);
+        assert!(why.contains("(2 in all)") && why.contains(&named), "{why}");
+        for (settled, left) in [(0, 3), (2, 2)] {
+            discard(&node, IN, &letters[settled]).await;
+            wait_until_letters(&node, IN, left).await;
+        }
+        node.rotate_person_keys().await.expect("rotated");
+        node.shutdown().await;
+        assert_eq!(start(&["02"]).await.rotate_person_keys().await, Ok(0));
+    });
+}
+
+#[derive(Command, Serialize, Deserialize)]
 #[command(name = "clinic.refer")]
 struct Refer {
     mail: Personal<String>,
@@ -117,6 +163,12 @@ struct Clinic;
 
 #[service]
 impl Clinic {
+    async fn admit(&self, _cmd: Admit, tx: &mut Tx) -> Answer<()> {
+        tx.person("ann").await?;
+        tx.append(Booked { account: "ann".to_owned(), number: 1, note: String::new() });
+        Ok(())
+    }
+
     async fn refer(&self, _cmd: Refer, _tx: &mut Tx) -> Answer<()> {
         Ok(())
     }
@@ -141,4 +193,42 @@ fn only_a_trusted_producer_can_send_personal_data() {
         node.host().sleep(Duration::from_secs(2)).await;
         assert_eq!(node.dead_letters("trusted").await, Ok(Vec::new()));
     });
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "user.register")]
+struct Register {
+    password: catga::Password,
+}
+
+struct Users;
+
+#[service]
+impl Users {
+    async fn register(&self, _cmd: Register, _tx: &mut Tx) -> Answer<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_password_that_its_queue_would_soon_drop_is_a_dead_letter_without_a_plain_body() {
+    for has_root_keys in [false, true] {
+        catga_testkit::run(7, async move |host| {
+            let queue = MemoryBroker::new().queue("in");
+            let mut message = message("1", &json!({ "password": "sesame" }));
+            message.headers.insert("x-delivery-count".to_owned(), "15".to_owned());
+            queue.push(message);
+            let inbox = Inbox::new(IN, queue).command::<Register>();
+            let mut builder = Catga::builder().host(host).service(|_| Users).take(inbox);
+            if has_root_keys {
+                builder = builder.personal_data(RootKeys::random());
+            }
+            let node = builder.start().await.expect("it starts");
+            let letters = wait_until_letters(&node, IN, 1).await;
+            assert!(letters[0].error.contains("message `1`: its command has a `Password`"), "{letters:?}");
+            let stored = failed(&node).await.remove(0);
+            assert_eq!(stored["message"].is_object(), has_root_keys);
+            assert!(!stored.to_string().contains("sesame"), "{stored}");
+        });
+    }
 }

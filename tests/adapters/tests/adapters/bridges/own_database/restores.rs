@@ -210,6 +210,34 @@ async fn a_database_that_lacks_a_taken_row_holds_a_journal_on_a_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_that_lacks_only_a_step_holds_a_journal_on_a_disk() {
+    let db = Database::start().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut number = 0;
+    for (seen, change, is_held) in [
+        ("select catga.once('a')", "select catga.undo('a')", false),
+        ("select catga.once('b')", "delete from catga.steps where key = 'b'; select catga.once('c')", true),
+        ("select catga.undo('c')", "update catga.steps set state = 'done', at = at - interval '1s'", true),
+    ] {
+        let start = async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+        let node = start().await;
+        // The poll that finds the row has seen the step.
+        number += 1;
+        db.run(&format!("{seen}; {}", super::books(number, number))).await;
+        db.wait_until_taken().await;
+        node.shutdown().await;
+
+        db.run(change).await;
+        let node = start().await;
+        assert_eq!(is_degraded_by(&node, HELD), is_held, "{change}");
+        if is_held {
+            node.resume_restored().await.expect("resumed");
+        }
+        node.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copied_database_is_held_without_an_inbox_and_its_original_is_not() {
     let server = catga_servers::Postgres::start(&[]).expect("a server");
     let start =

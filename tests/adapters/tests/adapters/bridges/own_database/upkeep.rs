@@ -5,7 +5,7 @@ use catga::prelude::*;
 use catga::tools::{Which, restore};
 use catga_testkit::SkippingHost;
 
-use super::super::ledger::{is_degraded_by, ledger, numbers, wait_until_letters};
+use super::super::ledger::{Book, is_degraded_by, ledger, numbers, wait_until_letters};
 use super::{Database, IN, Inbox, WAIT, books};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -84,6 +84,10 @@ impl Sleeper {
     }
 }
 
+fn cleaning(db: &Database) -> Inbox {
+    Inbox::new(IN, db.commands().clean_steps()).command::<Book>()
+}
+
 #[tokio::test]
 async fn cleaning_keeps_the_steps_that_open_work_may_need() {
     let db = Database::start().await;
@@ -100,7 +104,7 @@ async fn cleaning_keeps_the_steps_that_open_work_may_need() {
         let (host, dir) = (SkippingHost::current(), tempfile::tempdir().expect("a directory"));
         let start = async || {
             let builder =
-                ledger().service(|_| Sleeper).take(db.inbox().command::<Sleep>().command::<Plan>());
+                ledger().service(|_| Sleeper).take(cleaning(&db).command::<Sleep>().command::<Plan>());
             builder
                 .host(Arc::new(host.clone()))
                 .data_dir(dir.path())
@@ -133,7 +137,7 @@ async fn cleaning_keeps_the_steps_that_open_work_may_need() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cleaning_keeps_all_steps_beside_an_application_without_an_inbox() {
+async fn cleaning_keeps_all_steps_by_default_and_beside_a_journal_without_an_inbox() {
     let db = Database::start().await;
     let servers = catga::Servers::from(catga::Postgres::new(db.server.url())).app("billing");
     let servers = servers.listen_for_peers((std::net::Ipv4Addr::LOCALHOST, 0));
@@ -142,7 +146,11 @@ async fn cleaning_keeps_all_steps_beside_an_application_without_an_inbox() {
     db.run("insert into catga.steps values ('old', 'done', now() - interval '90 days')").await;
 
     let dir = tempfile::tempdir().expect("a directory");
-    for (change, kept) in [("select 1", "old"), ("drop schema catga_billing cascade", "")] {
+    for (change, inbox, kept) in [
+        ("select 1", cleaning(&db), "old"),
+        ("drop schema catga_billing cascade", Inbox::new(IN, db.commands()).command::<Book>(), "old"),
+        ("select 1", cleaning(&db), ""),
+    ] {
         db.run(change).await;
         // A cleaning ends with this table.
         db.run(
@@ -150,7 +158,7 @@ async fn cleaning_keeps_all_steps_beside_an_application_without_an_inbox() {
              values (1, gen_random_uuid(), 'a', '', '1', 'in', 1, 1, 1, now() - interval '9 days')",
         )
         .await;
-        let node = ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+        let node = ledger().take(inbox).data_dir(dir.path()).start().await.expect("it starts");
         db.wait_until("select count(*) from catga.taken", "0").await;
         assert_eq!(db.run("select key from catga.steps").await, kept);
         node.shutdown().await;
@@ -162,7 +170,7 @@ async fn an_open_send_keeps_no_older_steps_in_a_journal_without_events() {
     let db = Database::start().await;
     let dir = tempfile::tempdir().expect("a directory");
     let start = async || {
-        let inbox = Inbox::new(IN, db.commands()).command::<Plan>();
+        let inbox = Inbox::new(IN, db.commands().clean_steps()).command::<Plan>();
         let builder = Catga::builder().service(|_| Sleeper).take(inbox);
         builder.data_dir(dir.path()).start().await.expect("it starts")
     };
