@@ -92,9 +92,10 @@ fn a_stored_commit_keeps_a_member_from_dropping_its_entries() {
         let second = second.expect("it starts");
         second.send(book("a", 5)).await.expect("booked");
         let why = match member(&cluster, 0).await {
-            Ok(node) => {
-                timeout(&*test, Duration::from_mins(1), node.failed()).await.expect("it stops").to_string()
-            }
+            Ok(node) => timeout(&*test, Duration::from_mins(1), node.failed())
+                .await
+                .expect("it stops")
+                .to_string(),
             Err(error) => error.to_string(),
         };
         assert!(why.contains("the cluster has lost committed entries"), "{why}");
@@ -124,7 +125,11 @@ fn bucket(cluster: &TestCluster, dir: &str) -> Backups {
     Backups::new("test://bucket").in_objects(Arc::new(objects))
 }
 
-async fn single(cluster: &TestCluster, number: usize, builder: Builder) -> Result<Node, catga::StartError> {
+async fn single(
+    cluster: &TestCluster,
+    number: usize,
+    builder: Builder,
+) -> Result<Node, catga::StartError> {
     Box::pin(cluster.assign(number, builder).data_dir(small()).start()).await
 }
 
@@ -167,7 +172,9 @@ fn stored_foundings_and_restores_are_compared_with_their_backups() {
             // The copy may refuse, or stop before it has answered.
             let why = match copy.resume_restored().await {
                 Err(fault) if fault.message().contains("since that restore") => fault,
-                _ => timeout(&*test, Duration::from_mins(2), copy.failed()).await.expect("it stops"),
+                _ => {
+                    timeout(&*test, Duration::from_mins(2), copy.failed()).await.expect("it stops")
+                }
             };
             assert!(why.to_string().contains("since that restore"), "{why}");
         });

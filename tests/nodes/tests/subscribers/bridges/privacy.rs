@@ -119,7 +119,11 @@ fn a_dead_letter_does_not_outlast_the_root_key_of_an_erased_person() {
             let keys = Vec::from_iter(root_keys.iter().map(|byte| byte.repeat(32))).join("\n");
             let builder = ledger().host(host.clone()).service(|_| Clinic).data_dir("/data");
             let builder = builder.take(Inbox::new(IN, queue.clone()).command::<Book>());
-            builder.personal_data(RootKeys::parse(&keys).expect("keys")).start().await.expect("it starts")
+            builder
+                .personal_data(RootKeys::parse(&keys).expect("keys"))
+                .start()
+                .await
+                .expect("it starts")
         };
         let node = start(&["01"]).await;
         node.send(Admit {}).await.expect("admitted");
@@ -225,7 +229,10 @@ fn a_password_that_its_queue_would_soon_drop_is_a_dead_letter_without_a_plain_bo
             }
             let node = builder.start().await.expect("it starts");
             let letters = wait_until_letters(&node, IN, 1).await;
-            assert!(letters[0].error.contains("message `1`: its command has a `Password`"), "{letters:?}");
+            assert!(
+                letters[0].error.contains("message `1`: its command has a `Password`"),
+                "{letters:?}"
+            );
             let stored = failed(&node).await.remove(0);
             assert_eq!(stored["message"].is_object(), has_root_keys);
             assert!(!stored.to_string().contains("sesame"), "{stored}");

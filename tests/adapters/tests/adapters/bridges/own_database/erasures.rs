@@ -64,7 +64,10 @@ async fn a_taken_row_hides_its_body_and_a_restore_runs_it_unless_its_person_was_
     .await;
     db.run(&books(1, 1)).await;
     db.wait_until_taken().await;
-    assert_eq!(db.run("select count(*) from catga.taken t where t::text ~ 'Annabel|account'").await, "0");
+    assert_eq!(
+        db.run("select count(*) from catga.taken t where t::text ~ 'Annabel|account'").await,
+        "0"
+    );
     let why = db.commands().sent::<Greet>().await.expect_err("they are encrypted");
     assert!(why.to_string().contains("before a node starts"), "{why}");
     node.people().erase(&("guest", 1), "a letter").await.expect("erased");

@@ -8,7 +8,9 @@ use catga::prelude::*;
 use catga::{RootKeys, Servers, TableProjection};
 use catga_servers::POSTGRES;
 
-use super::super::ledger::{Booked, is_degraded_by, ledger, wait_until_counted, wait_until_letters};
+use super::super::ledger::{
+    Booked, is_degraded_by, ledger, wait_until_counted, wait_until_letters,
+};
 use super::{Database, IN, Postgres, books};
 
 struct Former;
@@ -44,7 +46,11 @@ impl Report {
 }
 
 /// Starts a node with the table `T`. Each of the `root_keys` is a byte that the key repeats.
-async fn start<T: TableProjection>(db: &Database, dir: &Path, root_keys: &[&str]) -> (Node, Table<T>) {
+async fn start<T: TableProjection>(
+    db: &Database,
+    dir: &Path,
+    root_keys: &[&str],
+) -> (Node, Table<T>) {
     let keys = Vec::from_iter(root_keys.iter().map(|byte| byte.repeat(32))).join("\n");
     let database = Postgres::new(db.server.url());
     let servers = Servers::from(database.clone()).listen_for_peers((Ipv4Addr::LOCALHOST, 0));
@@ -59,12 +65,16 @@ async fn start<T: TableProjection>(db: &Database, dir: &Path, root_keys: &[&str]
 }
 
 async fn wait_for_sum<T: TableProjection>(table: &Table<T>, expected: i64) {
-    let sum = async || table.row::<i64>("select coalesce(sum(number), 0)::bigint from sums", ()).await;
-    super::WAIT.until_async("the table has the sum", async || sum().await == Ok(Some(expected))).await;
+    let sum =
+        async || table.row::<i64>("select coalesce(sum(number), 0)::bigint from sums", ()).await;
+    super::WAIT
+        .until_async("the table has the sum", async || sum().await == Ok(Some(expected)))
+        .await;
 }
 
 async fn run_tool(db: &Database, tool: &str, options: &[&str], file: &Path) {
-    let mut process = tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
+    let mut process =
+        tokio::process::Command::new(POSTGRES.directory().expect("installed").join(tool));
     process.args(["--dbname", &db.server.url()]).args(options).arg("--file").arg(file);
     let output = process.output().await.expect("it runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -106,13 +116,18 @@ async fn a_stored_dump_is_held_and_keeps_its_table_its_rows_and_its_dead_letter(
 
     let dir = tempfile::tempdir().expect("a directory");
     let (node, table) = start::<Rebuilt>(&db, dir.path(), &["02", "01"]).await;
-    assert!(is_degraded_by(&node, "the database of the journal was restored"), "{:?}", node.health());
+    assert!(
+        is_degraded_by(&node, "the database of the journal was restored"),
+        "{:?}",
+        node.health()
+    );
     node.resume_restored().await.expect("resumed");
     assert_eq!(wait_until_counted(&node, 2).await, [1, 1]);
     wait_for_sum(&table, 20).await;
     assert_eq!(db.run(rebuilds).await, stored_rebuild);
 
-    let refusal = node.rotate_person_keys().await.expect_err("the dead letter names an erased person");
+    let refusal =
+        node.rotate_person_keys().await.expect_err("the dead letter names an erased person");
     assert!(refusal.message().contains("Retry or discard them (1 in all)"), "{refusal}");
     node.shutdown().await;
 }

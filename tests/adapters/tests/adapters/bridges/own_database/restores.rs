@@ -216,10 +216,20 @@ async fn a_database_that_lacks_only_a_step_holds_a_journal_on_a_disk() {
     let mut number = 0;
     for (seen, change, is_held) in [
         ("select catga.once('a')", "select catga.undo('a')", false),
-        ("select catga.once('b')", "delete from catga.steps where key = 'b'; select catga.once('c')", true),
-        ("select catga.undo('c')", "update catga.steps set state = 'done', at = at - interval '1s'", true),
+        (
+            "select catga.once('b')",
+            "delete from catga.steps where key = 'b'; select catga.once('c')",
+            true,
+        ),
+        (
+            "select catga.undo('c')",
+            "update catga.steps set state = 'done', at = at - interval '1s'",
+            true,
+        ),
     ] {
-        let start = async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+        let start = async || {
+            ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts")
+        };
         let node = start().await;
         // The poll that finds the row has seen the step.
         number += 1;

@@ -103,8 +103,9 @@ async fn cleaning_keeps_the_steps_that_open_work_may_need() {
     ] {
         let (host, dir) = (SkippingHost::current(), tempfile::tempdir().expect("a directory"));
         let start = async || {
-            let builder =
-                ledger().service(|_| Sleeper).take(cleaning(&db).command::<Sleep>().command::<Plan>());
+            let builder = ledger()
+                .service(|_| Sleeper)
+                .take(cleaning(&db).command::<Sleep>().command::<Plan>());
             builder
                 .host(Arc::new(host.clone()))
                 .data_dir(dir.path())
@@ -148,7 +149,11 @@ async fn cleaning_keeps_all_steps_by_default_and_beside_a_journal_without_an_inb
     let dir = tempfile::tempdir().expect("a directory");
     for (change, inbox, kept) in [
         ("select 1", cleaning(&db), "old"),
-        ("drop schema catga_billing cascade", Inbox::new(IN, db.commands()).command::<Book>(), "old"),
+        (
+            "drop schema catga_billing cascade",
+            Inbox::new(IN, db.commands()).command::<Book>(),
+            "old",
+        ),
         ("select 1", cleaning(&db), ""),
     ] {
         db.run(change).await;
