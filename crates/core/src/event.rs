@@ -71,6 +71,9 @@ pub struct EventMeta {
     pub tenant: Option<Arc<str>>,
     /// The W3C trace context of the command.
     pub trace: Option<TraceContext>,
+    /// True if the node has a type that would drop values of such events, so that decoding looks for them.
+    #[doc(hidden)]
+    pub may_be_unread: bool,
 }
 
 impl EventMeta {
@@ -88,6 +91,7 @@ impl EventMeta {
             principal: None,
             tenant: None,
             trace: None,
+            may_be_unread: false,
         }
     }
 
@@ -170,8 +174,21 @@ impl RecordedEvent {
     ///
     /// # Errors
     /// When the event has [another name](Self::has_name_of), a newer schema version, or a payload that cannot be
-    /// decoded.
+    /// decoded. Also when another release has recorded a value that `E` would drop, and the event is from `node.events()`.
     pub fn decode<E: Event>(&self) -> Result<E, FoldError> {
+        if self.meta.may_be_unread {
+            self.check_whole(EventShape::of::<E>)?;
+        }
+        self.decode_known_fields()
+    }
+
+    #[cold]
+    fn check_whole(&self, reader: fn() -> EventShape) -> Result<(), FoldError> {
+        reader().check_whole(self).map_err(|why| FoldError::at(self, format_args!("it {why}")))
+    }
+
+    #[inline]
+    fn decode_known_fields<E: Event>(&self) -> Result<E, FoldError> {
         crate::Decryption::allow_stored_in(|| self.decode_any_schema())
     }
 
@@ -181,7 +198,7 @@ impl RecordedEvent {
             return read(&self.payload).map_err(|error| FoldError::unreadable(self, error));
         }
         if E::NAMES.len() > 1
-            && let Some(read) = next_past(self.schema, E::VERSION, |it| E::past(&self.name, it))
+            && let Some(read) = next_past(self.schema, E::VERSION, |version| E::past(&self.name, version))
             && let Ok(event) = read(&self.payload)
         {
             return Ok(event);

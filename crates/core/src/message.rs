@@ -173,6 +173,10 @@ pub trait Event: Message {
     /// such as `lines.note`. The option `retired` sets it.
     const RETIRED: &'static [&'static str] = &[];
 
+    /// Names that its fields may have, and that serde does not show beside a `flatten`.
+    #[doc(hidden)]
+    const UNLISTED: &'static [&'static str] = &[];
+
     /// Its past schemas, if they are known.
     #[doc(hidden)]
     const PAST_SCHEMAS: &'static [Schema] = &[];

@@ -6,6 +6,7 @@ mod decryption;
 mod encrypted;
 mod id;
 mod shard_mark;
+mod unread_fields;
 
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
@@ -17,6 +18,7 @@ pub use self::cipher::{CipherError, Person, PersonCipher};
 pub use self::decryption::{Decryption, PersonalForm};
 use self::id::PersonId;
 pub use self::shard_mark::{add_shard_mark, split_shard_mark};
+pub use self::unread_fields::UnreadFields;
 use crate::{StreamKey, StreamName};
 
 /// The category of the records that hold people's keys, and of the events about people.

@@ -5,8 +5,8 @@
 //! - what a hand-written `Deserialize` reads, unless it is text or one of serde's own types;
 //! - within `flatten`, `tag` or `untagged`: the recursion of a type, an `untagged` enum within another, and an enum
 //!   with `#[serde(other)]`;
-//! - in a struct with `flatten`: a field that `skip_serializing_if` leaves out by default, and the fields of a
-//!   flattened `Option`. If it flattens an enum without a `tag`, no field is found to be gone.
+//! - in a struct with `flatten`: a field that `skip_serializing_if` leaves out by default, unless it is a field of the
+//!   event itself. If it flattens an enum without a `tag`, no field is found to be gone.
 //!
 //! Validation is no part of a shape. If a type refuses all made-up values, the fields after it count as optional.
 
@@ -30,14 +30,15 @@ use serde::{Deserialize, Serialize};
 
 pub use self::differences::{Difference, DifferenceKind};
 pub(crate) use self::feed::Root;
-use self::graph::Graph;
+use self::graph::{Graph, Node};
 pub use self::linked::{
     AggregateLink, EventLink, LinkedAggregate, linked_aggregates, linked_events,
 };
 pub(crate) use self::reading::note_personal;
 pub use self::schema::Schema;
 use self::value::Value;
-use crate::{Format, Past, Wire};
+use self::walk::Sight;
+use crate::{Event, Format, Past, Wire};
 
 /// The shapes that this process has traced, by their format and type.
 static TRACED: Mutex<BTreeMap<TypeId, Shape>> = Mutex::new(BTreeMap::new());
@@ -62,6 +63,10 @@ impl Shape {
         Self::of_root(Root::of::<F, T>())
     }
 
+    fn of_event<E: Event>() -> Self {
+        Self::of_root(Root::of_event::<E>())
+    }
+
     /// The shape of a past schema.
     pub fn of_past<P: Past>() -> Self {
         Self::of_root(Root::of_reader::<P::Format, P>())
@@ -80,14 +85,14 @@ impl Shape {
 
     /// A hash of the stored form. The order of fields and variants does not count.
     pub fn id(&self) -> u64 {
-        let stored = serde_json::to_vec(&*self.graph).expect("a graph has no map");
+        let stored = serde_json::to_vec(&*self.graph).expect("it has only texts and numbers");
         xxhash_rust::xxh3::xxh3_64(&stored)
     }
 
     /// What this type would misread of values that were written as `written`. `retired` has the paths of fields and
     /// variants that it drops on purpose, such as `bonus` or `lines.note`.
     pub fn differences(&self, written: &Self, retired: &[&str]) -> Vec<Difference> {
-        if self == written {
+        if self.graph.is_same_as(&written.graph) {
             return Vec::new();
         }
         let found = differences::between(&self.graph, &written.graph, retired);
@@ -103,15 +108,34 @@ impl Shape {
     /// The path of a field or a variant that `payload` has with a value, and that this type would drop. None also if
     /// the payload is malformed. It does not see into a `Personal`.
     pub fn unread<F: Format>(&self, payload: &[u8], retired: &[&str]) -> Option<String> {
-        self.unread_in(&Value::decode::<F>(payload)?, retired)
+        self.first_unread::<F>(payload, &|path| !retired.contains(&path))
     }
 
-    fn unread_in(&self, value: &Value, retired: &[&str]) -> Option<String> {
-        let found = walk::unread(&self.graph, value, retired)?;
+    /// As [`unread`](Self::unread), among the paths for which `counts` is true.
+    pub(crate) fn first_unread<F: Format>(
+        &self,
+        payload: &[u8],
+        counts: &dyn Fn(&str) -> bool,
+    ) -> Option<String> {
+        self.first_path(&Value::decode::<F>(payload)?, &[Sight::Unknown], counts)
+    }
+
+    fn first_path(
+        &self,
+        value: &Value,
+        sights: &[Sight],
+        counts: &dyn Fn(&str) -> bool,
+    ) -> Option<String> {
+        let found = walk::first_path(&self.graph, value, sights, counts)?;
         match self.asked_for(|| value.texts()) {
-            Some(graph) => walk::unread(&graph, value, retired),
+            Some(graph) => walk::first_path(&graph, value, sights, counts),
             None => Some(found),
         }
+    }
+
+    /// True if this is an enum that has the variant `name`.
+    pub fn has_variant(&self, name: &str) -> bool {
+        matches!(self.graph.node(self.graph.root), Node::Enum(form) if form.variant(name).is_some())
     }
 
     /// Traces the type again, and asks it for each of `names`; none if it has shown all that it reads. Within `flatten`,

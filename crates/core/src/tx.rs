@@ -354,6 +354,7 @@ impl TxState {
     fn meta(&self, stream: StreamName, version: u64) -> EventMeta {
         let position = Position { incarnation: self.incarnation, ..Position::default() };
         EventMeta {
+            may_be_unread: false,
             message_id: self.message_id,
             correlation: self.context.correlation.clone(),
             causation: self.context.causation,

@@ -1,6 +1,7 @@
 //! Owns `#[derive(Event)]`. A type with its options goes in, and the impls of the traits of events come out.
 
 mod options;
+mod unlisted;
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
@@ -8,6 +9,7 @@ use syn::spanned::Spanned;
 use syn::{Data, DeriveInput, Index, Member, Type};
 
 use self::options::{EventOptions, KNOWN, Key};
+use self::unlisted::unlisted_constant;
 use crate::past::{check_past, schemas_constant};
 use crate::skipped::check_skipped;
 use crate::syntax::errors::Errors;
@@ -46,6 +48,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     let past = past_of(&root, schemas);
     let past_schemas = schemas_constant(&root, quote!(PAST_SCHEMAS), schemas);
     let retired = paths_constant(quote!(RETIRED), &options.retired);
+    let unlisted = unlisted_constant(&item);
     let check = check_past(&root, "check_shapes", ident, schemas);
     let message = options.message.implementation(&root, ident);
     let key = options.key.iter().flat_map(Key::fields).cloned();
@@ -88,6 +91,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             #key_fields
             #tag_fields
             #retired
+            #unlisted
             #past_schemas
         }
         #stream_event

@@ -35,7 +35,7 @@ pub(crate) fn fields_of(data: &Data) -> Vec<&Field> {
     }
 }
 
-fn has_serde_option(attributes: &[Attribute], option: &str) -> bool {
+pub(crate) fn has_serde_option(attributes: &[Attribute], option: &str) -> bool {
     let is_option = |token: TokenTree| matches!(token, TokenTree::Ident(name) if name == option);
     attributes.iter().any(|attribute| match &attribute.meta {
         Meta::List(list) if list.path.is_ident("serde") => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     Aggregate, AlikeVariants, Decryption, Event, EventVisitor, FoldError, Format, KeyKind,
-    RecordedEvent, Schema, Stream, StreamEvent, StreamName, StreamPlace, Tag, next_past,
+    RecordedEvent, Schema, Shape, Stream, StreamEvent, StreamName, StreamPlace, Tag, next_past,
 };
 
 /// The stream and the tags of an event.
@@ -83,7 +83,8 @@ impl EventShape {
                 if !event.has_name_of::<E>() {
                     return None;
                 }
-                let (event, mut tags) = (event.decode::<E>().ok()?, Vec::new());
+                let event = event.decode_known_fields::<E>().ok()?;
+                let mut tags = Vec::new();
                 event.tags(&mut tags);
                 Some((event.stream()?, tags))
             },
@@ -102,9 +103,43 @@ impl EventShape {
     pub fn schema_for(&self, name: &str, version: u32) -> Option<Schema> {
         let past = |version| (self.has_past)(name, version).then_some(version);
         if let Some(version) = past(version).or_else(|| next_past(version, self.version, past)) {
-            return self.past.iter().find(|it| it.name == name && it.version == version).copied();
+            return self.past.iter().find(|past| past.name == name && past.version == version).copied();
         }
         (name == self.name && version <= self.version).then_some(self.schema)
+    }
+
+    /// The schema that reads the events with this name and version that were `written` in that shape.
+    pub fn schema_for_shape(&self, name: &str, version: u32, written: &Shape) -> Option<Schema> {
+        self.schema_unless(name, version, &|first| first.refuses_all(written))
+    }
+
+    /// The schema that reads `event`.
+    pub fn schema_of(&self, event: &RecordedEvent) -> Option<Schema> {
+        self.schema_unless(&event.name, event.schema, &|first| (first.refuses)(&event.payload))
+    }
+
+    /// The current type reads a version without a past schema of its own, if the next past schema `refuses` it.
+    fn schema_unless(&self, name: &str, version: u32, refuses: &dyn Fn(&Schema) -> bool) -> Option<Schema> {
+        let first = self.schema_for(name, version)?;
+        let is_left = first.version != version && name == self.name && refuses(&first);
+        Some(if is_left { self.schema } else { first })
+    }
+
+    /// Fails if this type would drop a value of `event`. The text continues words that name the event, and ends with
+    /// the remedy.
+    pub fn check_whole(&self, event: &RecordedEvent) -> Result<(), String> {
+        let Some(schema) = self.schema_of(event) else { return Ok(()) };
+        let Some(path) = schema.unread_or_merged(&event.payload) else { return Ok(()) };
+        let place = if schema.name == self.name && schema.version == self.version {
+            "that type".to_owned()
+        } else {
+            format!("its `#[past(name = \"{}\", version = {})]`", schema.name, schema.version)
+        };
+        Err(format!(
+            "has a value in `{path}`, which `{}` would drop; run a release that reads it, or if the value is not \
+             needed, add `retired = [\"{path}\"]` to {place}",
+            self.identity.rust_name
+        ))
     }
 
     pub fn folded_by<A: Aggregate>() -> Vec<Self> {
@@ -123,7 +158,7 @@ impl EventVisitor for Vec<EventShape> {
 /// Serializes the event, since only that shows whose personal data it has.
 fn people_in<E: Event>(event: &RecordedEvent) -> BTreeSet<Arc<str>> {
     let mut decryption = Decryption::default();
-    if let Ok(event) = event.decode::<E>() {
+    if let Ok(event) = event.decode_known_fields::<E>() {
         _ = decryption.serialize(|| E::Format::encode(&event, &mut Vec::new()));
     }
     decryption.missing()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{PersonId, Personal, add_shard_mark, split_shard_mark};
+use super::{PersonId, Personal, UnreadFields, add_shard_mark, split_shard_mark};
 use crate::format::encoded::Buffer;
 use crate::{Fault, FaultCode, Format, Wire};
 
@@ -87,12 +87,13 @@ pub struct Person {
     key: Bytes,
     cipher: Arc<dyn PersonCipher>,
     shard: u16,
+    unread: UnreadFields,
 }
 
 impl Person {
     /// The person with the [stored](crate::person_id) `id`, whose `key` is as [`PersonCipher::create_key`] returned it.
     pub fn new(id: Arc<str>, key: Bytes, cipher: Arc<dyn PersonCipher>) -> Self {
-        Self { id: PersonId::new(id), key, cipher, shard: 0 }
+        Self { id: PersonId::new(id), key, cipher, shard: 0, unread: UnreadFields::default() }
     }
 
     /// Says that the key is that of a shard.
@@ -100,6 +101,13 @@ impl Person {
     #[must_use]
     pub fn on_shard(self, shard: u16) -> Self {
         Self { shard, ..self }
+    }
+
+    /// Says which values this release must not drop when it decrypts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn guarding(self, unread: UnreadFields) -> Self {
+        Self { unread, ..self }
     }
 
     /// The id, as [`Personal::person`] returns it.
@@ -136,12 +144,22 @@ impl Person {
     /// Decrypts `data`, which must belong to this person, and on shards to this shard.
     ///
     /// # Errors
-    /// When this node lacks the root key, the data is damaged, or it cannot be decoded as a `T`.
+    /// When this node lacks the root key, the data is damaged, or it cannot be decoded as a `T`. With
+    /// `upgrade-pending` when another release has stored a value in it that `T` would drop.
     pub fn decrypt<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
         let text = self.decrypt_bytes(&data.encrypted)?;
-        F::decode_stored(&text).map_err(|_| {
-            let (id, expected) = (self.id(), type_name::<T>());
-            let message = format!("cannot decode data of person `{id}` as `{expected}`");
+        self.unread.check::<F, T>(&text)?;
+        self.decode::<T, F>(&text)
+    }
+
+    /// As [`decrypt`](Self::decrypt), for a response: no caller of this release asks for a field that `T` lacks.
+    pub(super) fn decrypt_known_fields<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
+        self.decode::<T, F>(&self.decrypt_bytes(&data.encrypted)?)
+    }
+
+    fn decode<T: Wire, F: Format>(&self, text: &[u8]) -> Result<T, Fault> {
+        F::decode_stored(text).map_err(|_| {
+            let message = format!("cannot decode data of person `{}` as `{}`", self.id(), type_name::<T>());
             Fault::new(FaultCode::Unreadable, message)
         })
     }
@@ -173,4 +191,4 @@ impl Person {
     }
 }
 
-crate::debug_struct!(Person, |it| id: it.id());
+crate::debug_struct!(Person, |person| id: person.id());

@@ -10,7 +10,7 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
+use super::{Person, PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
 use crate::shape::{Root, note_personal};
 use crate::{Fault, Format, SqlValue, ToSqlValue, Wire};
 
@@ -21,14 +21,18 @@ impl<T: Wire, F: Format> Serialize for Personal<T, F> {
             return with_person(serializer, id, "encrypted", &Encrypted(self.encrypted.clone()));
         };
         let failed = |fault: Fault| S::Error::custom(fault.message());
-        let value = person.as_ref().map(|it| it.decrypt(self)).transpose().map_err(failed)?;
+        let decrypt = |person: &Person| match form {
+            PersonalForm::Value => person.decrypt_known_fields(self),
+            _ => person.decrypt(self),
+        };
+        let value = person.as_ref().map(decrypt).transpose().map_err(failed)?;
         match (form, person.zip(value.as_ref())) {
             (PersonalForm::Value, _) => value.serialize(serializer),
             (PersonalForm::WithPerson, Some(_)) => with_person(serializer, id, "plain", &value),
             (PersonalForm::WithPerson, None) => with_person(serializer, id, "erased", &true),
             (PersonalForm::Encrypted, known) => {
                 let again = known.map(|(person, value)| person.encrypt::<T, F>(value));
-                let bytes = again.transpose().map_err(failed)?.map(|it| it.encrypted);
+                let bytes = again.transpose().map_err(failed)?.map(|again| again.encrypted);
                 // An erased person's value keeps only its mark, which names the shard that knows of the erasure.
                 let (shard, _ciphertext) = split_shard_mark(&self.encrypted);
                 let bytes = bytes.unwrap_or_else(|| add_shard_mark(shard, Bytes::new()));

@@ -1,6 +1,6 @@
 //! Compares the shape of a reader with that of a writer. The rules are those by which MessagePack and JSON decode.
 
-use super::graph::{Enum, Field, Graph, Node, Struct, joined};
+use super::graph::{Enum, Field, Graph, ListKind, Node, Struct, joined};
 
 /// The most pairs of parts that are compared, and their deepest nesting. A damaged graph may have no end of them.
 const PAIRS_MAX: usize = 200_000;
@@ -44,6 +44,22 @@ pub(super) fn between(reader: &Graph, written: &Graph, retired: &[&str]) -> Vec<
     comparison.found
 }
 
+/// True if the struct `reader` is sure to refuse each value of the struct `written`.
+pub(super) fn refuses_all(reader: &Graph, written: &Graph) -> bool {
+    let Node::Struct(own) = reader.node(reader.root) else { return false };
+    let Node::Struct(other) = written.node(written.root) else { return false };
+    let is_number = |node: &Node| matches!(node, Node::Unsigned(_) | Node::Signed(_) | Node::Float(_));
+    let is_unmet = |field: &Field| {
+        let Some(source) = other.fields.iter().find(|source| field.reads(&source.name)) else {
+            return other.rest.is_none() && !other.ignored.iter().any(|name| field.reads(name));
+        };
+        let wanted = reader.node(field.node);
+        let given = written.node(source.node);
+        (is_number(wanted) && *given == Node::Text) || (*wanted == Node::Text && is_number(given))
+    };
+    own.fields.iter().any(|field| field.is_required && is_unmet(field))
+}
+
 struct Comparison<'a> {
     reader: &'a Graph,
     written: &'a Graph,
@@ -61,16 +77,26 @@ impl Comparison<'_> {
             return;
         }
         self.entered.push((reader, written));
-        if !self.compare_parts(reader, written, path) {
+        if self.merges(reader, written, path) || !self.compare_parts(reader, written, path) {
             self.add(path, DifferenceKind::TypeChanged, None);
         }
         self.entered.pop();
     }
 
+    /// True if a set reads what may have duplicates.
+    fn merges(&self, reader: usize, written: usize, path: &str) -> bool {
+        let may_repeat = match self.written.node(written) {
+            Node::Tuple(items) => items.len() > 1,
+            _ => self.written.lists.get(&written).is_some_and(|kind| *kind != ListKind::Set),
+        };
+        may_repeat && self.reader.is_list_of(reader, ListKind::Set) && !self.retired.contains(&path)
+    }
+
     /// Returns false if the two are of different kinds.
     fn compare_parts(&mut self, reader: usize, written: usize, path: &str) -> bool {
-        let graphs = (self.reader, self.written);
-        match (graphs.0.node(reader), graphs.1.node(written)) {
+        let reader_graph = self.reader;
+        let written_graph = self.written;
+        match (reader_graph.node(reader), written_graph.node(written)) {
             (Node::Opaque, _) | (_, Node::Opaque) | (Node::Optional(_), Node::Unit) => {}
             (Node::Optional(reader), Node::Optional(written))
             | (Node::List(reader), Node::List(written))
@@ -78,13 +104,18 @@ impl Comparison<'_> {
                 self.compare(*reader, *written, path);
             }
             (_, Node::Untagged(variants)) => {
-                variants.iter().for_each(|written| self.compare(reader, *written, path));
+                for written in variants {
+                    self.compare(reader, *written, path);
+                }
             }
             (Node::Optional(reader), _) => self.compare(*reader, written, path),
             (Node::Untagged(variants), _) => return self.untagged(variants, written, path),
             (Node::List(reader), Node::Tuple(items)) => {
-                items.iter().for_each(|written| self.compare(*reader, *written, path));
+                for written in items {
+                    self.compare(*reader, *written, path);
+                }
             }
+            (Node::List(_), Node::Text) => return reader_graph.is_list_of(reader, ListKind::Bytes),
             (Node::Tuple(readers), Node::Tuple(items)) if readers.len() == items.len() => {
                 for (reader, written) in readers.iter().zip(items) {
                     self.compare(*reader, *written, path);
@@ -92,13 +123,13 @@ impl Comparison<'_> {
             }
             (Node::Map(key, value), Node::Map(written_key, written_value)) => {
                 // JSON has only texts as keys.
-                if !(graphs.1.is_text && *graphs.0.node(*key) == Node::Text) {
+                if !(written_graph.is_text && *reader_graph.node(*key) == Node::Text) {
                     self.compare(*key, *written_key, path);
                 }
                 self.compare(*value, *written_value, path);
             }
             (Node::Map(key, value), Node::Struct(written))
-                if *graphs.0.node(*key) == Node::Text =>
+                if *reader_graph.node(*key) == Node::Text =>
             {
                 for field in &written.fields {
                     self.compare(*value, field.node, &joined(path, &field.name));
@@ -114,9 +145,9 @@ impl Comparison<'_> {
                 return other.field(tag).is_some() || other.ignored.contains(tag);
             }
             (Node::Text, Node::Enum(written @ Enum { tag: None, .. })) => {
-                return written.written().all(|it| *graphs.1.node(it.node) == Node::Unit);
+                return written.written().all(|variant| *written_graph.node(variant.node) == Node::Unit);
             }
-            (Node::Uuid, Node::Text) => return graphs.1.is_text,
+            (Node::Uuid, Node::Text) => return written_graph.is_text,
             (reader, written) => return holds(reader, written),
         }
         true
@@ -125,7 +156,7 @@ impl Comparison<'_> {
     fn fields(&mut self, reader: &Struct, written: &Struct, path: &str) {
         // Below a renamed field, a path has the new name, as in `unread`.
         let outer = path;
-        let source = |field: &Field| written.fields.iter().find(|it| field.reads(&it.name));
+        let source = |field: &Field| written.fields.iter().find(|source| field.reads(&source.name));
         let is_new = |field: &&Field| {
             source(field).is_none() && !written.ignored.iter().any(|name| field.reads(name))
         };
@@ -149,7 +180,8 @@ impl Comparison<'_> {
             (_, None) => {}
         }
         for field in reader.fields.iter().filter(|field| field.is_required) {
-            if is_new(&field) || source(field).is_some_and(|it| it.is_omitted && !it.is_required) {
+            let is_omitted = source(field).is_some_and(|source| source.is_omitted && !source.is_required);
+            if is_new(&field) || is_omitted {
                 self.add(&joined(path, &field.name), DifferenceKind::FieldRequired, None);
             }
         }
@@ -160,12 +192,10 @@ impl Comparison<'_> {
         if self.retired.contains(&path) {
             return;
         }
-        let mut kind = DifferenceKind::FieldGone;
-        if new.iter().any(|it| !it.is_required) {
-            kind = DifferenceKind::FieldRenamed;
-        }
-        let alike = new.iter().find(|it| self.trial(it.node, field.node, path).is_empty());
-        self.add(path, kind, alike.or(new.first()).map(|it| it.name.clone()));
+        let has_optional = new.iter().any(|added| !added.is_required);
+        let kind = if has_optional { DifferenceKind::FieldRenamed } else { DifferenceKind::FieldGone };
+        let alike = new.iter().find(|added| self.trial(added.node, field.node, path).is_empty());
+        self.add(path, kind, alike.or(new.first()).map(|added| added.name.clone()));
     }
 
     fn variants(&mut self, reader: &Enum, written: &Enum, path: &str) -> bool {
@@ -184,8 +214,8 @@ impl Comparison<'_> {
                     self.compare(known.node, variant.node, &path);
                 }
             } else if !self.retired.contains(&path.as_str()) {
-                let new = reader.written().find(|it| written.variant(&it.name).is_none());
-                self.add(&path, DifferenceKind::VariantGone, new.map(|it| it.name.clone()));
+                let new = reader.written().find(|own| written.variant(&own.name).is_none());
+                self.add(&path, DifferenceKind::VariantGone, new.map(|added| added.name.clone()));
             }
         }
         true
@@ -193,8 +223,8 @@ impl Comparison<'_> {
 
     /// The first variant that decodes a value gets it, even if it drops a field.
     fn untagged(&mut self, variants: &[usize], written: usize, path: &str) -> bool {
-        let drops = |it: &Difference| {
-            matches!(it.kind, DifferenceKind::FieldGone | DifferenceKind::FieldRenamed)
+        let drops = |difference: &Difference| {
+            matches!(difference.kind, DifferenceKind::FieldGone | DifferenceKind::FieldRenamed)
         };
         let mut trials = Vec::new();
         for variant in variants {
@@ -205,7 +235,7 @@ impl Comparison<'_> {
             }
             trials.push(found);
         }
-        let is_of_kind = |found: &Vec<Difference>| found.iter().all(|it| it.path != path);
+        let is_of_kind = |found: &Vec<Difference>| found.iter().all(|difference| difference.path != path);
         let nearest = trials.into_iter().filter(is_of_kind).min_by_key(Vec::len);
         nearest.map(|found| self.found.extend(found)).is_some()
     }

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, forward_to_deseria
 use super::reading::{Complaint, Names, Noted, Reading, Wanted, note};
 use super::value::{Entry, Value};
 use crate::secret_fields::with_blank_passwords;
-use crate::{Format, Wire};
+use crate::{Event, Format, Wire};
 
 /// What the visitor of an enum without a `tag` expects in serde's buffer.
 pub(super) const ENUM: &str = "string or map";
@@ -38,6 +38,8 @@ pub(super) struct Reader {
 pub(crate) struct Root {
     pub(super) id: TypeId,
     pub(super) reader: Reader,
+    /// Names that it may read, and that serde does not show.
+    pub(super) unlisted: Names,
     is_text: fn() -> Option<bool>,
     rewrite: fn(Feed<'_>) -> Option<Value>,
 }
@@ -63,11 +65,16 @@ impl Root {
         Self { id: TypeId::of::<(F, T)>(), rewrite, ..Self::of_reader::<F, T>() }
     }
 
+    pub(super) fn of_event<E: Event>() -> Self {
+        Self { id: TypeId::of::<(E,)>(), unlisted: E::UNLISTED, ..Self::of::<E::Format, E>() }
+    }
+
     /// A type that is never written.
     pub(super) fn of_reader<F: Format, T: DeserializeOwned + 'static>() -> Self {
         Self {
             id: TypeId::of::<(F, T, ())>(),
             reader: Reader::of::<T>(),
+            unlisted: &[],
             is_text: is_text::<F>,
             rewrite: |_| None,
         }
@@ -160,6 +167,14 @@ fn note_identifier(type_name: &str, discriminant: impl Hash) {
     }
 }
 
+/// Notes a well-known set by its Rust name, since a past schema cannot be asked what it writes.
+fn note_collection(type_name: &str) {
+    let (path, _) = type_name.split_once('<').unwrap_or_default();
+    if ["::BTreeSet", "::HashSet", "::IndexSet"].iter().any(|set| path.ends_with(set)) {
+        Reading::change(|reading| reading.is_set = true);
+    }
+}
+
 impl<'de> Deserializer<'de> for Feed<'_> {
     type Error = Noted;
 
@@ -170,7 +185,7 @@ impl<'de> Deserializer<'de> for Feed<'_> {
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Noted> {
         match self.value {
             Value::Hole => visitor.visit_newtype_struct(self.within()),
-            Value::Nil | Value::Other => visitor.visit_unit(),
+            Value::Nil | Value::Other(_) => visitor.visit_unit(),
             Value::Bool => visitor.visit_bool(true),
             Value::Integer(number) => visitor.visit_u64(*number),
             Value::Text(text) => visitor.visit_str(text),
@@ -206,6 +221,13 @@ impl<'de> Deserializer<'de> for Feed<'_> {
         visitor.visit_newtype_struct(self.within())
     }
 
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Noted> {
+        if matches!(self.value, Value::Hole) {
+            note_collection(type_name::<V::Value>());
+        }
+        self.deserialize_any(visitor)
+    }
+
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         _: &'static str,
@@ -234,7 +256,7 @@ impl<'de> Deserializer<'de> for Feed<'_> {
 
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
-        seq tuple tuple_struct map ignored_any
+        tuple tuple_struct map ignored_any
     }
 }
 

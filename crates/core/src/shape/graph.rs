@@ -1,7 +1,7 @@
 //! The stored form of a shape: a list of nodes that refer to each other by their index, so that a type can contain
 //! itself. The ids of shapes are hashes of this form.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,21 @@ pub(super) struct Graph {
     pub(super) is_text: bool,
     pub(super) root: usize,
     pub(super) nodes: Vec<Node>,
+    /// The kind of each [`Node::List`], by its index. Earlier versions of Catga have stored none, and must still read
+    /// the nodes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) lists: BTreeMap<usize, ListKind>,
+}
+
+/// What a type makes of a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ListKind {
+    Plain,
+    /// It drops duplicates.
+    Set,
+    /// It also reads a text, as its bytes.
+    Bytes,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,6 +116,18 @@ impl Graph {
         self.nodes.get(index).unwrap_or(&Node::Opaque)
     }
 
+    pub(super) fn is_list_of(&self, index: usize, kind: ListKind) -> bool {
+        self.lists.get(&index) == Some(&kind)
+    }
+
+    /// True if nothing that is known of `written` differs.
+    pub(super) fn is_same_as(&self, written: &Self) -> bool {
+        self.is_text == written.is_text
+            && self.root == written.root
+            && self.nodes == written.nodes
+            && (written.lists.is_empty() || self.lists == written.lists)
+    }
+
     pub(super) fn is_open(&self) -> bool {
         self.nodes.iter().any(Node::is_open)
     }
@@ -110,9 +137,11 @@ impl Graph {
         let mut names = BTreeSet::new();
         for node in &self.nodes {
             match node {
-                Node::Struct(it) => names.extend(it.fields.iter().map(|field| field.name.clone())),
-                Node::Enum(it) => {
-                    names.extend(it.variants.iter().map(|variant| variant.name.clone()));
+                Node::Struct(structure) => {
+                    names.extend(structure.fields.iter().map(|field| field.name.clone()));
+                }
+                Node::Enum(form) => {
+                    names.extend(form.variants.iter().map(|variant| variant.name.clone()));
                 }
                 _ => {}
             }
@@ -123,20 +152,22 @@ impl Graph {
     /// The same graph in a form that does not depend on the order of fields and variants.
     pub(super) fn sorted(mut self) -> Self {
         let mut places = vec![Place::Unseen; self.nodes.len()];
-        let mut nodes = Vec::with_capacity(self.nodes.len());
-        let root = self.move_node(self.root, &mut places, &mut nodes);
-        Self { is_text: self.is_text, root, nodes }
+        let nodes = Vec::with_capacity(self.nodes.len());
+        let mut moved = Self { is_text: self.is_text, root: 0, nodes, lists: BTreeMap::new() };
+        moved.root = self.move_node(self.root, &mut places, &mut moved);
+        moved
     }
 
     /// Moves a node to `moved`, after its parts, and returns its new index. Equal nodes become one.
-    fn move_node(&mut self, index: usize, places: &mut [Place], moved: &mut Vec<Node>) -> usize {
+    fn move_node(&mut self, index: usize, places: &mut [Place], moved: &mut Self) -> usize {
         match places[index] {
             Place::At(place) => return place,
             Place::Entered => {
                 // It contains itself. No finished node equals this placeholder.
-                moved.push(Node::Optional(usize::MAX));
-                places[index] = Place::At(moved.len() - 1);
-                return moved.len() - 1;
+                let place = moved.nodes.len();
+                moved.nodes.push(Node::Optional(usize::MAX));
+                places[index] = Place::At(place);
+                return place;
             }
             Place::Unseen => places[index] = Place::Entered,
         }
@@ -144,14 +175,17 @@ impl Graph {
         for part in node.sorted_parts() {
             *part = self.move_node(*part, places, moved);
         }
-        if let Place::At(place) = places[index] {
-            moved[place] = node;
-            return place;
+        let kind = self.lists.get(&index);
+        let is_equal = |place: &usize| moved.nodes[*place] == node && moved.lists.get(place) == kind;
+        let place = match places[index] {
+            Place::At(placeholder) => placeholder,
+            _ => (0..moved.nodes.len()).find(is_equal).unwrap_or(moved.nodes.len()),
+        };
+        match moved.nodes.get_mut(place) {
+            Some(taken) => *taken = node,
+            None => moved.nodes.push(node),
         }
-        let place = moved.iter().position(|other| *other == node).unwrap_or(moved.len());
-        if place == moved.len() {
-            moved.push(node);
-        }
+        moved.lists.extend(kind.map(|kind| (place, *kind)));
         places[index] = Place::At(place);
         place
     }

@@ -61,6 +61,8 @@ pub(super) struct Reading {
     pub(super) is_accepted: bool,
     /// The type at the hole, if it can be asked by itself.
     pub(super) inner: Option<Reader>,
+    /// True if a set is at the hole. Serde's buffer hides that.
+    pub(super) is_set: bool,
     /// Tells which field has read the last key. Its aliases have the same number.
     pub(super) field: Option<u64>,
     /// The same for a variant that was named after that key.
@@ -91,7 +93,8 @@ impl Reading {
 
     /// The complaints without those of wrappers that replace an error with their own, as `Private` does.
     pub(super) fn causes(&self) -> &[Complaint] {
-        let last = self.complaints.iter().rposition(|it| !matches!(it, Complaint::Refused));
+        let is_cause = |complaint: &Complaint| !matches!(complaint, Complaint::Refused);
+        let last = self.complaints.iter().rposition(is_cause);
         &self.complaints[..last.map_or(0, |last| last + 1)]
     }
 

@@ -1,7 +1,7 @@
 //! A shape as people read it: `{id: uuid, lines: [{note: text?, quantity: u32}]}`.
 
 use super::Shape;
-use super::graph::{Graph, Node};
+use super::graph::{Graph, ListKind, Node};
 
 /// The most parts of one text. A type may repeat its parts very often.
 const PARTS_MAX: usize = 500;
@@ -16,9 +16,9 @@ impl Shape {
     }
 }
 
-crate::format_by!(Display for Shape, |it, f| {
-    let mut text = Text { graph: &it.graph, entered: Vec::new(), parts: 0 };
-    f.write_str(&text.of(it.graph.root))
+crate::format_by!(Display for Shape, |shape, f| {
+    let mut text = Text { graph: &shape.graph, entered: Vec::new(), parts: 0 };
+    f.write_str(&text.of(shape.graph.root))
 });
 
 struct Text<'a> {
@@ -46,6 +46,7 @@ impl Text<'_> {
             Node::Text => "text".to_owned(),
             Node::Uuid => "uuid".to_owned(),
             Node::Optional(inner) => format!("{}?", self.of(*inner)),
+            Node::List(item) if graph.is_list_of(node, ListKind::Set) => format!("set [{}]", self.of(*item)),
             Node::List(item) => format!("[{}]", self.of(*item)),
             Node::Tuple(items) => format!("({})", self.all(items).join(", ")),
             Node::Map(key, value) => format!("{{[{}]: {}}}", self.of(*key), self.of(*value)),

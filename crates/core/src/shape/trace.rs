@@ -9,10 +9,10 @@ mod structs;
 mod written;
 
 use std::any::TypeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::feed::{ENUM, Reader, Root};
-use super::graph::{Graph, Node};
+use super::graph::{Graph, ListKind, Node};
 use super::reading::{Complaint, Reading, Wanted};
 use super::value::Value;
 use crate::Decryption;
@@ -29,12 +29,13 @@ type Place<'a> = &'a dyn Fn(Value) -> Reading;
 
 /// Traces `root`. Where serde lists no fields or variants, it asks for each of `names`.
 pub(super) fn graph_of(root: Root, mut names: BTreeSet<String>) -> Graph {
+    names.extend(root.unlisted.iter().map(|name| (*name).to_owned()));
     let trace = || {
         let mut rounds = 1;
         loop {
             let mut tracer = Tracer { names: names.clone(), ..Tracer::default() };
             let node = tracer.root(root);
-            let mut graph = Graph { is_text: root.is_text(), root: node, nodes: tracer.nodes };
+            let mut graph = Graph { is_text: root.is_text(), root: node, nodes: tracer.nodes, lists: tracer.lists };
             for (root, node, values) in &tracer.roots {
                 names.extend(written::mark(&mut graph, *root, *node, values));
             }
@@ -54,7 +55,7 @@ struct Traced {
     node: usize,
     /// A small value that it accepts.
     sample: Option<Value>,
-    /// Values that together have each struct and each variant within it.
+    /// Values that together have each struct, variant and list within it.
     shown: Vec<Value>,
 }
 
@@ -72,6 +73,7 @@ struct Tracer {
     names: BTreeSet<String>,
     is_text: bool,
     nodes: Vec<Node>,
+    lists: BTreeMap<usize, ListKind>,
     /// The types that are traced already or now, with their node and sample.
     known: Vec<(Key, usize, Option<Value>)>,
     /// The types that are asked by themselves now.
@@ -204,9 +206,20 @@ impl Tracer {
 
     fn list(&mut self, at: Place<'_>) -> Traced {
         let wrap = |item| Value::List(vec![item]);
-        let item = self.part(&|item| at(wrap(item))).within(&wrap);
+        let item = self.part(&|item| at(wrap(item)));
+        let twice = item.sample.clone().map(|sample| Value::List(vec![sample; 2]));
+        let item = item.within(&wrap);
         let sample = first_fit(at, [Value::List(Vec::new())].into_iter().chain(item.sample));
-        Traced { node: self.push(Node::List(item.node)), sample, shown: item.shown }
+
+        let mut shown = item.shown;
+        if shown.is_empty() {
+            // The type may refuse duplicates, and must still show what surrounds the list.
+            shown.extend(sample.clone());
+        }
+        // A set writes only one of them.
+        shown.extend(twice);
+        let kind = if at(Value::Hole).is_set { ListKind::Set } else { ListKind::Plain };
+        Traced { node: self.push_list(item.node, kind), sample, shown }
     }
 
     fn map(&mut self, at: Place<'_>) -> Traced {
@@ -277,6 +290,12 @@ impl Tracer {
 
     fn leaf(&mut self, node: Node, sample: Option<Value>) -> Traced {
         Traced { node: self.push(node), sample, shown: Vec::new() }
+    }
+
+    fn push_list(&mut self, item: usize, kind: ListKind) -> usize {
+        let list = self.push(Node::List(item));
+        self.lists.insert(list, kind);
+        list
     }
 
     fn push(&mut self, node: Node) -> usize {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::hash::{BuildHasher, Hash};
 
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -11,15 +12,15 @@ use crate::Format;
 
 pub(super) type Entry = (Value, Value);
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Value {
     /// What no type accepts, so that it tells what it expects.
     Hole,
     Nil,
     Bool,
     Integer(u64),
-    /// Any other scalar of a payload.
-    Other,
+    /// A hash of any other scalar of a payload.
+    Other(u64),
     Text(Cow<'static, str>),
     /// Sixteen bytes.
     Bytes,
@@ -42,6 +43,10 @@ impl Value {
 
     pub(super) fn decode<F: Format>(payload: &[u8]) -> Option<Self> {
         F::decode(payload).ok()
+    }
+
+    fn other(scalar: impl Hash) -> Self {
+        Self::Other(foldhash::quality::FixedState::default().hash_one(scalar))
     }
 
     pub(super) fn as_text(&self) -> Option<&str> {
@@ -75,8 +80,8 @@ struct AnyValue;
 
 macro_rules! visit_others {
     ($($method:ident $type:ty),*) => {$(
-        fn $method<E: Error>(self, _: $type) -> Result<Value, E> {
-            Ok(Value::Other)
+        fn $method<E: Error>(self, scalar: $type) -> Result<Value, E> {
+            Ok(Value::other(scalar))
         }
     )*};
 }
@@ -89,9 +94,12 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     visit_others!(
-        visit_bool bool, visit_i64 i64, visit_u64 u64, visit_i128 i128, visit_u128 u128, visit_f64 f64,
-        visit_bytes &[u8]
+        visit_bool bool, visit_i64 i64, visit_u64 u64, visit_i128 i128, visit_u128 u128, visit_bytes &[u8]
     );
+
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Value, E> {
+        Ok(Value::other(number.to_bits()))
+    }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
         Ok(Value::owned_text(text))

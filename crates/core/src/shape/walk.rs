@@ -1,6 +1,8 @@
 //! Goes through a value as a type of some shape would read it.
 
-use super::graph::{Enum, Graph, Node, Struct, joined};
+use std::collections::BTreeSet;
+
+use super::graph::{Enum, Graph, ListKind, Node, Struct, joined};
 use super::value::{Entry, Value};
 
 /// Far beyond what the formats decode. It ends the cycles of a damaged graph.
@@ -18,14 +20,18 @@ pub(super) enum Sight {
     Variant,
     /// A field that the value lacks.
     Absent,
+    /// A list of so many items.
+    Items(usize),
+    /// A list with duplicates, which a set reads.
+    Merged,
 }
 
-/// A field or a variant of the struct or the enum `node`.
+/// A field or a variant of the struct or the enum `node`, or the list `node`.
 pub(super) struct Sighting<'a> {
     pub(super) sight: Sight,
     pub(super) node: usize,
     pub(super) name: &'a str,
-    /// Only of an unknown one.
+    /// Only of what is unknown or merged.
     path: String,
 }
 
@@ -35,11 +41,16 @@ pub(super) fn walk<'a>(graph: &'a Graph, node: usize, value: &'a Value) -> Vec<S
     walk.sightings
 }
 
-/// The path of the first field or variant of `value` that is dropped, and not `retired`.
-pub(super) fn unread(graph: &Graph, value: &Value, retired: &[&str]) -> Option<String> {
-    let sightings = walk(graph, graph.root, value).into_iter();
-    let mut paths = sightings.filter(|it| it.sight == Sight::Unknown).map(|it| it.path);
-    paths.find(|path| !retired.contains(&path.as_str()))
+/// The first path within `value` that has one of `sights`, and for which `counts` is true.
+pub(super) fn first_path(
+    graph: &Graph,
+    value: &Value,
+    sights: &[Sight],
+    counts: &dyn Fn(&str) -> bool,
+) -> Option<String> {
+    let mut sightings = walk(graph, graph.root, value).into_iter();
+    let first = sightings.find(|seen| sights.contains(&seen.sight) && counts(&seen.path))?;
+    Some(first.path)
 }
 
 struct Walk<'a> {
@@ -75,8 +86,15 @@ impl<'a> Walk<'a> {
             (Node::Opaque, _) | (Node::Optional(_) | Node::Unit, Value::Nil) => {}
             (Node::Optional(inner), _) => fits = self.value(*inner, value, tags),
             (Node::List(item), Value::List(values)) => {
-                values.iter().for_each(|value| fits &= self.value(*item, value, &[]));
+                self.see(Sight::Items(values.len()), node, "");
+                if graph.is_list_of(node, ListKind::Set) && has_duplicates(values) {
+                    self.see(Sight::Merged, node, "");
+                }
+                for value in values {
+                    fits &= self.value(*item, value, &[]);
+                }
             }
+            (Node::List(_), Value::Text(_)) => fits = graph.is_list_of(node, ListKind::Bytes),
             (Node::Tuple(items), Value::List(values)) => {
                 fits = items.len() == values.len();
                 for (item, value) in items.iter().zip(values) {
@@ -84,7 +102,9 @@ impl<'a> Walk<'a> {
                 }
             }
             (Node::Map(_, item), Value::Map(entries)) => {
-                entries.iter().for_each(|(_, value)| fits &= self.value(*item, value, &[]));
+                for (_, value) in entries {
+                    fits &= self.value(*item, value, &[]);
+                }
             }
             (Node::Struct(structure), Value::Map(entries)) => {
                 fits = self.fields(node, structure, entries, tags);
@@ -106,7 +126,7 @@ impl<'a> Walk<'a> {
             (Node::Struct(_) | Node::Map(..) | Node::Tuple(_) | Node::Unit, _) => fits = false,
             _ => {
                 fits =
-                    matches!(value, Value::Other | Value::Bool | Value::Integer(_) | Value::Bytes)
+                    matches!(value, Value::Other(_) | Value::Bool | Value::Integer(_) | Value::Bytes)
             }
         }
         fits
@@ -146,7 +166,7 @@ impl<'a> Walk<'a> {
     fn variant(&mut self, node: usize, form: &'a Enum, value: &'a Value, tags: &[&str]) -> bool {
         let get = |key: &str| match value {
             Value::Map(entries) => {
-                entries.iter().find(|(it, _)| it.as_text() == Some(key)).map(|(_, value)| value)
+                entries.iter().find(|(name, _)| name.as_text() == Some(key)).map(|(_, value)| value)
             }
             _ => None,
         };
@@ -181,11 +201,16 @@ impl<'a> Walk<'a> {
     }
 
     fn see(&mut self, sight: Sight, node: usize, name: &'a str) {
-        let path = if sight == Sight::Unknown {
-            joined(&self.names.join("."), name)
-        } else {
-            String::new()
+        let path = match sight {
+            Sight::Unknown => joined(&self.names.join("."), name),
+            Sight::Merged => self.names.join("."),
+            _ => String::new(),
         };
         self.sightings.push(Sighting { sight, node, name, path });
     }
+}
+
+fn has_duplicates(values: &[Value]) -> bool {
+    let mut seen = BTreeSet::new();
+    !values.iter().all(|value| seen.insert(value))
 }

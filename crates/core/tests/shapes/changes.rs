@@ -105,7 +105,7 @@ fn wrappers_and_collections_may_be_exchanged() {
     check::<Cents, Box<u64>>(json!(1), &[]);
     check::<Paid, Private<Paid>>(paid(), &[]);
     check::<(), Option<Paid>>(json!(null), &[]);
-    check::<Vec<u32>, BTreeSet<u64>>(json!([1, 2]), &[]);
+    check::<BTreeSet<u32>, Vec<u64>>(json!([1, 2]), &[]);
     check::<[u8; 3], Vec<u8>>(json!([1, 2, 3]), &[]);
     check::<HashMap<u8, u8>, BTreeMap<u16, Cents>>(json!({ "1": 2 }), &[]);
     check::<(u8, String), (u16, Option<String>)>(json!([1, "a"]), &[]);

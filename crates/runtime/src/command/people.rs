@@ -216,10 +216,11 @@ pub(crate) async fn person(
     id: &str,
     value: &[u8],
 ) -> Result<Option<Person>, Fault> {
+    let unread = commands.releases.catalog.unread_fields().await?;
     let with_key = |key| {
         let cipher = Arc::clone(commands.people.person_cipher()?);
         let (shard, _ciphertext) = split_shard_mark(value);
-        Ok::<_, Fault>(Person::new(id.into(), key, cipher).on_shard(shard))
+        Ok::<_, Fault>(Person::new(id.into(), key, cipher).on_shard(shard).guarding(unread.clone()))
     };
 
     let mut recorded = commands.people.recorded_person(id).await?;

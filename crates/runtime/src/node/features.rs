@@ -246,6 +246,7 @@ impl Node {
     /// For `catga-testkit`: records an encoded event, for the current tenant.
     #[doc(hidden)]
     pub async fn publish_encoded(&self, event: NewEvent) -> Result<(), Fault> {
+        self.0.commands.releases.catalog.admit_encoded(&event);
         self.0.commands.append_with_records(event, Vec::new()).await
     }
 

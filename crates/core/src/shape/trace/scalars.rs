@@ -1,7 +1,7 @@
 //! Tells the kind of a scalar by the words of its visitor, and finds a value that it accepts.
 
 use super::{Place, Traced, Tracer, first_fit};
-use crate::shape::graph::Node;
+use crate::shape::graph::{ListKind, Node};
 use crate::shape::value::Value;
 
 /// The last one is a time in milliseconds.
@@ -64,15 +64,19 @@ impl Tracer {
             "a 16 byte array" => (Node::Uuid, first_fit(at, [Value::Bytes])),
             // Serde's buffer claims to be human-readable, but has the bytes that the format has written.
             "a formatted UUID string" if !self.is_text => (Node::Uuid, first_fit(at, texts())),
-            // The formats read bytes as a list of numbers, and the reverse.
-            "byte array" => {
-                let byte = self.push(Node::Unsigned(8));
-                (Node::List(byte), first_fit(at, [Value::Bytes]))
-            }
+            "byte array" => return self.bytes(at),
             _ if is_unit(words) => (Node::Unit, None),
             _ => return self.by_samples(at),
         };
         self.leaf(node, sample)
+    }
+
+    /// The formats read bytes as a list of numbers, and the reverse.
+    fn bytes(&mut self, at: Place<'_>) -> Traced {
+        let byte = self.push(Node::Unsigned(8));
+        let kind = if at(Value::NO_NAME).fits() { ListKind::Bytes } else { ListKind::Plain };
+        let node = self.push_list(byte, kind);
+        Traced { node, sample: first_fit(at, [Value::Bytes]), shown: Vec::new() }
     }
 
     /// A type with words of its own is text if it accepts nothing else.

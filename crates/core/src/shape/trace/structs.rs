@@ -15,6 +15,8 @@ struct Fields<'a> {
     found: Vec<(Field, Traced)>,
     /// A value for each required field.
     required: Vec<Entry>,
+    /// A value for each field that a flattened `Option` needs.
+    needed: Vec<Entry>,
 }
 
 /// How the search for the required fields has ended.
@@ -65,9 +67,13 @@ impl Fields<'_> {
     /// The values that have this struct, and all that is within it.
     fn shown(&self) -> Vec<Value> {
         let mut shown = vec![Value::Map(self.required.clone())];
+        let given = [&self.required[..], &self.needed].concat();
+        if !self.needed.is_empty() {
+            shown.push(Value::Map(given.clone()));
+        }
         for (field, traced) in &self.found {
             for value in &traced.shown {
-                let mut entries = self.required.clone();
+                let mut entries = given.clone();
                 entries.retain(|(key, _)| key.as_text() != Some(field.name.as_str()));
                 entries.push((Value::owned_text(&field.name), value.clone()));
                 shown.push(Value::Map(entries));
@@ -93,7 +99,7 @@ impl Tracer {
         node: usize,
     ) -> Traced {
         let is_listed = listed.is_some();
-        let mut fields = Fields { at, is_listed, found: Vec::new(), required: Vec::new() };
+        let mut fields = Fields { at, is_listed, found: Vec::new(), required: Vec::new(), needed: Vec::new() };
         self.add_listed(&mut fields, listed.unwrap_or_default());
         let completion = self.add_required(&mut fields);
         if let Completion::Tag(tag) = completion {
@@ -112,6 +118,9 @@ impl Tracer {
             structure.rest = has_rest.then(|| self.part_after(&at_other, &other).node);
             let is_plain = !has_rest && fields.read(&[]).causes().len() <= 1;
             let is_indexed = is_plain && self.add_indexed(&mut fields);
+            if !has_rest && !is_indexed {
+                self.add_needed(&mut fields);
+            }
             self.add_guessed(&mut fields, has_rest);
             // A flattened part gets its keys only if the parts before it are complete.
             if completion != Completion::Complete && !is_indexed {
@@ -134,7 +143,7 @@ impl Tracer {
         for &name in names {
             let key = Value::text(name);
             let hole = fields.read_one(&key, Value::Hole);
-            let same = numbers.iter().position(|it| hole.field.is_some() && *it == hole.field);
+            let same = numbers.iter().position(|number| hole.field.is_some() && *number == hole.field);
             let Some(index) = same else {
                 let traced = self.field(fields, &key, &hole);
                 fields.push(name, traced);
@@ -174,7 +183,7 @@ impl Tracer {
                 None => {
                     let hole = fields.read_one(&key, Value::Hole);
                     match hole.first() {
-                        Some(Complaint::Wants(it)) if it.text == "variant identifier" => {
+                        Some(Complaint::Wants(wanted)) if wanted.text == "variant identifier" => {
                             return Completion::Tag(name);
                         }
                         _ if !hole.has_reached_hole() => return Completion::Complete,
@@ -199,6 +208,22 @@ impl Tracer {
             .take_while(|index| self.add_optional(fields, &Value::Integer(*index), None))
             .count();
         count > 0
+    }
+
+    /// Adds the fields without which a flattened `Option` is none. It names them, although the struct is accepted.
+    fn add_needed(&mut self, fields: &mut Fields<'_>) {
+        loop {
+            let reading = fields.read(&fields.needed);
+            let [Complaint::Lacks(name), ..] = reading.complaints[..] else { return };
+            let key = Value::text(name);
+            if !reading.is_accepted || fields.position(name).is_some() {
+                return;
+            }
+            self.add_optional(fields, &key, Some(name));
+            let index = fields.position(name);
+            let Some(sample) = index.and_then(|index| fields.found[index].1.sample.clone()) else { return };
+            fields.needed.push((key, sample));
+        }
     }
 
     fn add_guessed(&mut self, fields: &mut Fields<'_>, has_rest: bool) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::shape::feed::Root;
-use crate::shape::graph::{Graph, Node, Variant};
+use crate::shape::graph::{Graph, ListKind, Node, Variant};
 use crate::shape::value::Value;
 use crate::shape::walk::{Sight, Sighting, walk};
 
@@ -13,17 +13,22 @@ pub(super) fn mark(graph: &mut Graph, root: Root, node: usize, values: &[Value])
     let is_text = root.is_text();
     let mut read = BTreeSet::new();
     let mut written = BTreeSet::new();
-    let key = |it: Sighting<'_>| (it.sight, it.node, it.name.to_owned());
+    let mut sets = Vec::new();
+    let key = |seen: Sighting<'_>| (seen.sight, seen.node, seen.name.to_owned());
     for value in values {
         let Some(rewritten) = root.rewrite(value, is_text) else { continue };
-        let variants = walk(graph, node, value).into_iter().filter(|it| it.sight == Sight::Variant);
-        read.extend(variants.map(key));
-        written.extend(walk(graph, node, &rewritten).into_iter().map(key));
+        let before = walk(graph, node, value);
+        let after = walk(graph, node, &rewritten);
+        sets.extend(merged_lists(&before, &after));
+        read.extend(before.into_iter().filter(|seen| seen.sight == Sight::Variant).map(key));
+        written.extend(after.into_iter().map(key));
     }
+    graph.lists.extend(sets.into_iter().map(|list| (list, ListKind::Set)));
     for (_, node, name) in read.difference(&written) {
         if let Node::Enum(form) = &mut graph.nodes[*node] {
-            let aliases = form.variants.iter_mut().filter(|variant| variant.name == *name);
-            aliases.for_each(|variant| variant.is_alias = true);
+            for variant in &mut form.variants {
+                variant.is_alias |= variant.name == *name;
+            }
         }
     }
     let opaque = graph.nodes.len();
@@ -42,11 +47,21 @@ pub(super) fn mark(graph: &mut Graph, root: Root, node: usize, values: &[Value])
                 form.variants.push(Variant { name, node: opaque, is_alias: false });
             }
             (Sight::Absent, Node::Struct(structure)) => {
-                let absent = structure.fields.iter_mut().filter(|field| field.name == name);
-                absent.for_each(|field| field.is_omitted = true);
+                for field in &mut structure.fields {
+                    field.is_omitted |= field.name == name;
+                }
             }
             _ => {}
         }
     }
     unlisted
+}
+
+/// The lists that have read an item twice, and written it once.
+fn merged_lists(read: &[Sighting<'_>], written: &[Sighting<'_>]) -> Vec<usize> {
+    let is_written = |list, items| {
+        written.iter().any(|seen| seen.node == list && seen.sight == Sight::Items(items))
+    };
+    let pairs = read.iter().filter(|seen| seen.sight == Sight::Items(2)).map(|seen| seen.node);
+    pairs.filter(|list| is_written(*list, 1) && !is_written(*list, 2)).collect()
 }

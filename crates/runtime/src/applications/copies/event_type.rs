@@ -75,7 +75,7 @@ impl EventType {
         joined_names.split(' ').any(|name| self.names.contains(&name))
     }
 
-    /// Fails unless this release can read `event` as this type.
+    /// Fails unless this release can read all of `event` as this type.
     pub(super) fn check(&self, event: &RecordedEvent) -> Result<(), String> {
         if !(self.is)(event) {
             return Err(format!(
@@ -85,6 +85,7 @@ impl EventType {
         }
         // Catch panics, since decoding may run an upcast: the program's own code that converts an older version.
         catch_unwind(AssertUnwindSafe(|| (self.decode)(event)))
-            .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))
+            .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))?;
+        (self.shape)().check_whole(event).map_err(|why| format!("it {why}"))
     }
 }

@@ -86,6 +86,9 @@ impl ImportHandle {
         if text.is_some() && is_error_stored && !is_erasable(&import, &calls.commands.node) {
             calls.commands.node.error_texts.note_unerasable_value();
         }
+        if let Some(text) = &text {
+            calls.commands.releases.catalog.unread_fields().await?.check::<F, T>(text)?;
+        }
         // The error of the decoder is discarded, since it may quote the decrypted text.
         let decode = |text: bytes::Bytes| {
             F::decode_stored(&text).map_err(|_| link.unreadable(&"it has another type"))

@@ -7,9 +7,11 @@
 //!
 //! 1. [`stored`] has the records.
 //! 2. [`declarations`] has what the program declares, and [`used_types`] the types that the node has met.
-//! 3. [`comparison`] compares the two at the start, and [`differences`] words its refusals.
+//! 3. [`comparison`] compares the two at the start, and [`differences`] words its refusals. [`dropped_fields`] tells a
+//!    removed field of an answer from a renamed one.
 //! 4. [`recording`] adds the entries to the effects that need them, and [`adoption`] records the release.
-//! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream.
+//! 5. [`reading`] keeps readers from dropping a value, and [`moves`] from missing a stream. [`unread`] serves the
+//!    readers whose type the node does not know.
 //! 6. [`added_tags`] serves the readers of a tag that earlier events lack.
 //! 7. [`former_rule`] refuses a release that would skip events which it has read before the journal had a catalog.
 //! 8. [`inbox_versions`] tells an inbox that a message without a version may be for another release.
@@ -19,6 +21,7 @@ mod adoption;
 mod comparison;
 mod declarations;
 mod differences;
+mod dropped_fields;
 mod former_rule;
 mod inbox_versions;
 mod moves;
@@ -26,6 +29,7 @@ mod reading;
 mod recording;
 mod seen;
 mod stored;
+mod unread;
 mod used_types;
 
 #[cfg(test)]
@@ -51,6 +55,7 @@ use self::recording::Pending;
 use self::seen::Seen;
 pub use self::stored::{EntryKind, StoredCatalog, StoredEntry, StoredRelease};
 use self::stored::{HEAD, KnownRecords};
+use self::unread::Unread;
 use self::used_types::UsedTypes;
 use crate::StartFault;
 
@@ -88,6 +93,9 @@ struct State {
     used: UsedTypes,
     /// The used types that would drop a value of one of their entries.
     misfits: Vec<EventShape>,
+    unread: Unread,
+    /// Why a read has last failed at such a value. No read of that event succeeds before another release runs.
+    blocked_read: Option<String>,
     /// The types of replies and rejections in which a field of one of their entries may have another name.
     renamed_answers: Vec<(EntryKind, Schema)>,
     /// By the type of an aggregate, or of an event that a saga awaits. Cleared when `stored` or `used` grows.

@@ -156,7 +156,10 @@ impl Source for Streams {
         tenant: Option<&'a str>,
     ) -> BoxFuture<'a, Result<StagedPerson, Fault>> {
         Box::pin(async move {
-            self.people.person_to_encrypt(&self.person_to_use(id, tenant).await?).await
+            let id = self.person_to_use(id, tenant).await?;
+            let mut staged = self.people.person_to_encrypt(&id).await?;
+            staged.person = staged.person.guarding(self.releases.catalog.unread_fields().await?);
+            Ok(staged)
         })
     }
 

@@ -37,6 +37,12 @@ impl OffsetRange {
 impl Events {
     /// Implements [`Events::page`].
     pub(super) async fn read_page(&self, limit: usize) -> Result<EventPage, Fault> {
+        let mut page = self.fill_page(limit).await?;
+        self.node.commands().releases.catalog.mark_unread(&mut page.events).await?;
+        Ok(page)
+    }
+
+    async fn fill_page(&self, limit: usize) -> Result<EventPage, Fault> {
         let node = self.context();
         let tenants = &self.node.commands().streams.tenants;
         if self.selection.stream.is_none() {

@@ -15,6 +15,7 @@ use catga_core::{
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 
+use crate::command::releases::catalog::JournalCatalog;
 use crate::base::context::check_incarnation;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
@@ -192,8 +193,9 @@ impl StreamHistory {
     ) -> BoxFuture<'a, Result<PastState<()>, StateError>> {
         Box::pin(async move {
             let last_version = self.check_read(at).await?;
-            let journal = &*self.node.commands().node.journal;
-            fold_upto(journal, &self.stream, at, last_version, fold).await
+            let commands = self.node.commands();
+            let catalog = Some(&commands.releases.catalog);
+            fold_upto(&*commands.node.journal, catalog, &self.stream, at, last_version, fold).await
         })
     }
 
@@ -259,9 +261,10 @@ impl StreamHistory {
 }
 
 /// Folds `stream` from its beginning, until the point `at` or until a page has reached `last_version`. That
-/// second limit ends the read even if the stream keeps growing.
+/// second limit ends the read even if the stream keeps growing. With a `catalog`, no event is read in part.
 pub(crate) async fn fold_upto<'a>(
     journal: &dyn Journal,
+    catalog: Option<&JournalCatalog>,
     stream: &StreamName,
     at: At,
     last_version: u64,
@@ -270,7 +273,10 @@ pub(crate) async fn fold_upto<'a>(
     let mut folded: Option<PastState<()>> = None;
     let mut after = Offset::ZERO;
     'pages: while folded.as_ref().is_none_or(|folded| folded.version < last_version) {
-        let page = journal.stream_page(stream, after, PAGE).await?;
+        let mut page = journal.stream_page(stream, after, PAGE).await?;
+        if let Some(catalog) = catalog {
+            catalog.mark_unread(&mut page.events).await?;
+        }
         for event in &page.events {
             let meta = &event.meta;
             let is_included = at.includes(meta);

@@ -177,11 +177,12 @@ impl Inbox {
     /// Sends the command that `map` returns for a message.
     ///
     /// If `map` returns `None`, the message goes to the next [`command`](Self::command) or `map` of this inbox. If
-    /// `map` fails, the message becomes a dead letter.
+    /// `map` fails, the message becomes a dead letter. If the type of a message is the name of `C`, and `map` only
+    /// decodes it, a value in a field that `C` lacks makes it wait, as with `command`.
     ///
     /// With `map`, a message with a known id is a duplicate only if it has the same type, key and body, and also has
     /// the same headers or gives the same command. An inbox of the program's own database passes all rows to `map`, so
-    /// no row waits for another release.
+    /// no row waits for a release that has its command.
     pub fn map<C: Command>(
         mut self,
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,

@@ -148,7 +148,7 @@ impl Definition {
     ) -> Result<AnyState, StateError> {
         let mut state = None;
         let mut fold = |event: &RecordedEvent| self.fold_uncaught(&mut state, event);
-        fold_upto(journal, stream, At::Version(version), version, &mut fold).await?;
+        fold_upto(journal, None, stream, At::Version(version), version, &mut fold).await?;
         Ok(state.expect("an event was folded"))
     }
 }

@@ -6,6 +6,7 @@ use catga_core::{DifferenceKind, EventShape, Fault, FaultCode, Schema, Shape, ne
 
 use super::declarations::{AnswerTypes, Declarations};
 use super::differences::{Reader, refusals_of};
+use super::dropped_fields::answer_differences;
 use super::stored::{EntryKind, StoredCatalog, StoredEntry, StoredRelease, kind_name};
 use super::used_types::have_like_streams;
 use crate::StartFault;
@@ -51,7 +52,7 @@ impl Declarations {
         let predecessor = stored.predecessor(&self.release);
         let mut refusals = Vec::new();
         for entry in &stored.entries {
-            let mut found = self.compare_answer(entry);
+            let mut found = self.compare_answer(entry, stored);
             if entry.kind == EntryKind::Event {
                 found.extend(self.compare_event(entry, predecessor));
                 let named = self.named.events.iter();
@@ -71,7 +72,7 @@ impl Declarations {
     pub(crate) fn later_answers(&self, stored: &StoredCatalog) -> Vec<String> {
         let mut warnings = Vec::new();
         for entry in stored.entries.iter().filter(|_| stored.knows(&self.release)) {
-            let found = self.compare_answer(entry).into_iter();
+            let found = self.compare_answer(entry, stored).into_iter();
             warnings.extend(found.map(|Refusal { name, problem, .. }| {
                 format!(
                     "a retry of a `{name}` that a later release has answered may fail: {problem}"
@@ -82,10 +83,10 @@ impl Declarations {
         warnings
     }
 
-    fn compare_answer(&self, entry: &StoredEntry) -> Vec<Refusal> {
+    fn compare_answer(&self, entry: &StoredEntry, stored: &StoredCatalog) -> Vec<Refusal> {
         match (entry.kind, self.answers.get(entry.name.as_str())) {
-            (EntryKind::Reply, Some(answers)) => compare_reply(entry, answers),
-            (EntryKind::Rejection, Some(answers)) => compare_rejection(entry, answers),
+            (EntryKind::Reply, Some(answers)) => compare_reply(entry, answers, stored),
+            (EntryKind::Rejection, Some(answers)) => compare_rejection(entry, answers, stored),
             // Nothing reads the answers of a command that is gone.
             _ => Vec::new(),
         }
@@ -234,7 +235,7 @@ pub(super) fn reads(event: &EventShape, entry: &StoredEntry) -> bool {
 
 fn compare_type(event: &EventShape, entry: &StoredEntry) -> Vec<Refusal> {
     // A newer version makes the node outdated instead, and a past schema that is written by hand has no shape.
-    let Some(schema) = event.schema_for(&entry.name, entry.version) else { return Vec::new() };
+    let Some(schema) = event.schema_for_shape(&entry.name, entry.version, &entry.shape) else { return Vec::new() };
     let is_current = schema.name == event.name && schema.version == event.version;
     let reader = if is_current { Reader::Event } else { Reader::Past };
     let mut refusals = refusals_of(entry, reader, schema.differences(&entry.shape));
@@ -316,26 +317,25 @@ fn reply_schema(answers: &AnswerTypes, version: u32) -> Option<Schema> {
     }
 }
 
-fn compare_reply(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal> {
+fn compare_reply(entry: &StoredEntry, answers: &AnswerTypes, stored: &StoredCatalog) -> Vec<Refusal> {
     let Some(schema) = reply_schema(answers, entry.version) else { return Vec::new() };
-    let mut differences = schema.differences(&entry.shape);
-    // No caller of this release asks for a field that its reply lacks. Beside a new one, it may be renamed.
-    differences.retain(|it| it.kind != DifferenceKind::FieldGone || it.new_name.is_some());
+    let differences = answer_differences(&schema, entry, stored);
     let is_current = schema.version == answers.reply.version;
     refusals_of(entry, if is_current { Reader::Reply } else { Reader::Past }, differences)
 }
 
-fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Vec<Refusal> {
+fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes, stored: &StoredCatalog) -> Vec<Refusal> {
     let has_code = answers
         .codes
         .map(|codes| codes.iter().any(|(code, _)| Some(*code) == entry.code.as_deref()));
-    let mut differences = answers.rejection.differences(&entry.shape);
+    // Earlier versions of Catga have stored the `tag` of an enum in place of its variant.
+    let variant = entry.variant.as_deref().filter(|variant| entry.shape.has_variant(variant));
+    let mut differences = answer_differences(&answers.rejection, entry, stored);
     differences.retain(|difference| {
         let (first, _) = difference.path.split_once('.').unwrap_or((&difference.path, ""));
         let is_stored =
-            first.is_empty() || entry.variant.as_ref().is_none_or(|variant| variant == first);
+            first.is_empty() || variant.is_none_or(|variant| variant == first);
         match difference.kind {
-            DifferenceKind::FieldGone => is_stored && difference.new_name.is_some(),
             // A rejection whose variant is renamed is found by its code.
             DifferenceKind::VariantGone if first == difference.path => {
                 is_stored && has_code != Some(true)

@@ -11,7 +11,6 @@ use catga_core::{
     RejectionKind, Request, Schema, StreamEvent, StreamPlace, linked_aggregates, linked_events,
     payload_hash,
 };
-use serde::de::IgnoredAny;
 
 use super::stored::{StoredEntry, StoredRelease, event_hash};
 use super::used_types::UsedTypes;
@@ -71,8 +70,6 @@ pub(crate) struct AnswerTypes {
     pub(super) has_past: bool,
     pub(super) rejection: Schema,
     pub(super) codes: Option<&'static [(&'static str, RejectionKind)]>,
-    /// The name of the variant in the payload of an enum.
-    pub(super) variant_of: fn(&[u8]) -> Option<String>,
     /// True if the payload of a rejection has fields.
     pub(super) has_fields: fn(&[u8]) -> bool,
 }
@@ -86,7 +83,6 @@ impl AnswerTypes {
             has_past: !(M::PAST_SCHEMAS.is_empty() && M::PAST_REPLIES.is_empty()),
             rejection: Schema::of_rejection::<M>(),
             codes: M::Error::REJECTIONS,
-            variant_of: variant_of::<M::Format>,
             has_fields: has_fields::<M::Format>,
         }
     }
@@ -94,14 +90,6 @@ impl AnswerTypes {
 
 fn has_fields<F: Format>(payload: &[u8]) -> bool {
     F::decode::<String>(payload).is_err() && F::decode::<()>(payload).is_err()
-}
-
-fn variant_of<F: Format>(payload: &[u8]) -> Option<String> {
-    F::decode::<String>(payload).ok().or_else(|| {
-        let mut map = F::decode::<BTreeMap<String, IgnoredAny>>(payload).ok()?;
-        let (name, _) = map.pop_first()?;
-        map.is_empty().then_some(name)
-    })
 }
 
 impl Declared {

@@ -6,12 +6,13 @@
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{DifferenceKind, EventShape, Fault, FaultCode, Outcome, RecordedEvent};
+use catga_core::{Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent};
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 use futures_util::FutureExt;
 
 use super::comparison::has_name;
+use super::dropped_fields::answer_differences;
 use super::stored::{EntryKind, StoredEntry};
 use super::{JournalCatalog, State};
 
@@ -49,7 +50,7 @@ impl JournalCatalog {
         } else if let Some(answers) = self.declarations.answers.get(entry.name.as_str()) {
             let schema =
                 if entry.kind == EntryKind::Reply { answers.reply } else { answers.rejection };
-            let differences = schema.differences(&entry.shape);
+            let differences = answer_differences(&schema, entry, &state.stored);
             if differences.iter().any(|difference| difference.kind == DifferenceKind::FieldRenamed)
             {
                 state.renamed_answers.push((entry.kind, schema));
@@ -61,10 +62,26 @@ impl JournalCatalog {
     /// Fails with `upgrade-pending` if a type of this node would drop a value of one of `events`, which must be in the
     /// order of the journal.
     pub(crate) async fn check_events(&self, events: &[RecordedEvent]) -> Result<(), Fault> {
-        match self.first_unread(events, &|_| true).await? {
-            Some((_, fault)) => Err(fault),
-            None => Ok(()),
-        }
+        let Some((_, fault)) = self.first_unread(events, &|_| true).await? else { return Ok(()) };
+        self.state.lock().blocked_read = Some(fault.message().to_owned());
+        Err(fault)
+    }
+
+    /// Why [`check_events`](Self::check_events) has last failed, if it ever has.
+    pub(crate) fn blocked_read(&self) -> Option<String> {
+        self.state.lock().blocked_read.clone()
+    }
+
+    /// True if this copy may lack an entry of the events up to `offset`.
+    #[inline]
+    pub(super) fn may_lack_entries(&self, offset: Offset) -> bool {
+        // The entry of a peer's event is readable a moment before the watch reports it.
+        (self.has_peers && offset.0 > self.complete_upto.load(Ordering::Acquire)) || self.is_stale()
+    }
+
+    pub(super) async fn refresh_upto(&self, offset: Offset) -> Result<(), Fault> {
+        self.journal.applied().reach(offset).await;
+        self.refresh().await
     }
 
     /// The index of the first of `events` that the reader `wants` and would read in part, with the reason.
@@ -75,15 +92,8 @@ impl JournalCatalog {
     ) -> Result<Option<(usize, Fault)>, Fault> {
         let Some(last) = events.last() else { return Ok(None) };
         let offset = last.meta.position.offset;
-        // The entry of a peer's event is readable a moment before the watch reports it.
-        let may_lack_entry =
-            self.has_peers && offset.0 > self.complete_upto.load(Ordering::Acquire);
-        if may_lack_entry || self.is_stale() {
-            Box::pin(async {
-                self.journal.applied().reach(offset).await;
-                self.refresh().await
-            })
-            .await?;
+        if self.may_lack_entries(offset) {
+            Box::pin(self.refresh_upto(offset)).await?;
         }
         if !self.has_misfits.load(Ordering::Acquire) {
             return Ok(None);
@@ -152,27 +162,23 @@ impl JournalCatalog {
 }
 
 fn is_misfit(event: &EventShape, entry: &StoredEntry) -> bool {
-    has_name(event, entry)
-        && event
-            .schema_for(&entry.name, entry.version)
-            .is_some_and(|schema| !schema.differences(&entry.shape).is_empty())
+    !misread_by(event, entry).is_empty()
+}
+
+/// What the type `event` would misread of the values of `entry`.
+pub(super) fn misread_by(event: &EventShape, entry: &StoredEntry) -> Vec<Difference> {
+    if entry.kind != EntryKind::Event || !has_name(event, entry) {
+        return Vec::new();
+    }
+    let schema = event.schema_for_shape(&entry.name, entry.version, &entry.shape);
+    schema.map(|schema| schema.differences(&entry.shape)).unwrap_or_default()
 }
 
 fn dropped_value(reader: &EventShape, event: &RecordedEvent) -> Option<Fault> {
-    let schema = reader.schema_for(&event.name, event.schema)?;
-    if !event.is_in(reader.categories) || Failpoint::EventReadInPart.is_active() {
+    if !event.is_in(reader.categories) {
         return None;
     }
-    let path = schema.unread(&event.payload)?;
-    let place = if schema.name == reader.name && schema.version == reader.version {
-        "that type".to_owned()
-    } else {
-        format!("its `#[past(name = \"{}\", version = {})]`", schema.name, schema.version)
-    };
-    let message = format!(
-        "the event `{}` at position {} has a value in `{path}`, which `{}` would drop; run the release that has \
-         recorded it, or if the value is not needed, add `retired = [\"{path}\"]` to {place}",
-        event.name, event.meta.position, reader.identity.rust_name
-    );
+    let why = reader.check_whole(event).err().filter(|_| !Failpoint::EventReadInPart.is_active())?;
+    let message = format!("the event `{}` at position {} {why}", event.name, event.meta.position);
     Some(Fault::new(FaultCode::UpgradePending, message))
 }

@@ -8,7 +8,7 @@ use std::any::TypeId;
 use std::sync::atomic::Ordering;
 
 use catga_core::saga::StepResult;
-use catga_core::{EventShape, Fault, RecordedEvent, StreamName, payload_hash};
+use catga_core::{EventMeta, EventShape, Fault, NewEvent, Position, RecordedEvent, StreamName, Timestamp, payload_hash};
 use catga_engine::{Effect, RecordWrite};
 use catga_journal::AnswerVersion;
 use futures_util::FutureExt;
@@ -80,6 +80,21 @@ impl JournalCatalog {
         self.written.add(hash);
     }
 
+    /// Call this before `event`, whose type is not known, joins an effect.
+    pub(crate) fn admit_encoded(&self, event: &NewEvent) {
+        let recorded = RecordedEvent {
+            name: event.name.as_ref().into(),
+            schema: event.schema,
+            payload: event.payload.clone(),
+            tags: event.tags.as_slice().into(),
+            meta: EventMeta::new(Position::default(), event.stream.clone(), 1, Timestamp::default()),
+        };
+        let mut types = self.declarations.certain_events();
+        if let Some(entry) = types.find_map(|own| self.declarations.entry_of_recorded(own, &recorded)) {
+            self.add_entry(&entry);
+        }
+    }
+
     /// Call this before a reply of `command` joins an effect.
     #[inline]
     pub(crate) fn admit_reply(&self, command: &'static str) {
@@ -107,9 +122,7 @@ impl JournalCatalog {
             let mut entry = StoredEntry::new(EntryKind::Rejection, &answers.rejection);
             entry.code = Some(code.to_owned());
             entry.has_fields = (answers.has_fields)(payload);
-            if entry.shape.fields().is_empty() {
-                entry.variant = (answers.variant_of)(payload);
-            }
+            entry.variant = answers.rejection.variant_of(payload);
             self.add_entry(&entry);
         }
         self.written.add(hash);
@@ -191,7 +204,7 @@ impl Declarations {
         event: &EventShape,
         recorded: &RecordedEvent,
     ) -> Option<StoredEntry> {
-        let schema = event.schema_for(&recorded.name, recorded.schema)?;
+        let schema = event.schema_of(recorded)?;
         let mut entry = StoredEntry::of_event(event, &schema);
         entry.version = recorded.schema;
         if !event.categories.is_empty() {

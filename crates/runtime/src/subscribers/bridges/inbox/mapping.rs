@@ -9,7 +9,7 @@ use std::sync::Arc;
 use catga_broker::{BrokerMessage, CommandRow};
 use catga_core::secret_fields::with_blank_passwords;
 use catga_core::{
-    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Shape, encoded, next_past,
+    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape, encoded, next_past,
     panic_message,
 };
 
@@ -94,7 +94,13 @@ impl CommandMapping {
     pub(super) fn custom<C: Command>(
         map: impl Fn(&BrokerMessage) -> Result<Option<C>, MapError> + Send + Sync + 'static,
     ) -> Self {
-        Self::new(MappingKind::Custom, move |_, message| map(message))
+        Self::new(MappingKind::Custom, move |inbox, message| {
+            let Some(command) = map(message)? else { return Ok(None) };
+            if !inbox.ignores_unknown_fields && is_plainly_decoded(message, &command) {
+                check_fields::<C>(message)?;
+            }
+            Ok(Some(command))
+        })
     }
 
     fn new<C: Command>(
@@ -335,11 +341,8 @@ fn decode<C: Command>(inbox: &Inbox, message: &BrokerMessage) -> Result<C, MapEr
     let Some(upcast) = next_past(version, C::VERSION, C::past_command) else {
         // Decode first: a message that no release can read becomes a dead letter, and does not hold up the others.
         let command = message.json()?;
-        let body = catga_host::without_mark(&message.body);
-        if checks_fields
-            && let Some(field) = Shape::of::<OwnJson, C>().unread::<OwnJson>(body, C::RETIRED)
-        {
-            return Err(held_for(&unread_field(C::NAME, None, &field)));
+        if checks_fields {
+            check_fields::<C>(message)?;
         }
         return Ok(command);
     };
@@ -354,6 +357,22 @@ fn decode<C: Command>(inbox: &Inbox, message: &BrokerMessage) -> Result<C, MapEr
             .map_err(|fault| held_for(&fault))?;
     }
     Ok(command)
+}
+
+/// Holds `message` if its body has a value that `C` would drop.
+fn check_fields<C: Command>(message: &BrokerMessage) -> Result<(), MapError> {
+    let body = catga_host::without_mark(&message.body);
+    match Shape::of::<OwnJson, C>().unread::<OwnJson>(body, C::RETIRED) {
+        Some(field) => Err(held_for(&unread_field(C::NAME, None, &field))),
+        None => Ok(()),
+    }
+}
+
+/// True if `message` is a `C` by its type, and the program's function has made no more of it than serde does. Of any
+/// other message, the function may pick what it wants.
+fn is_plainly_decoded<C: Command>(message: &BrokerMessage, command: &C) -> bool {
+    let digest = |command: &C| encoded::<C::Format, _>(command).ok().map(|bytes| C::Format::digest(&bytes));
+    type_of(message) == Some(C::NAME) && message.json::<C>().is_ok_and(|plain| digest(&plain) == digest(command))
 }
 
 /// The error of a message that has a value which this release would drop.
