@@ -198,7 +198,8 @@ impl RecordedEvent {
             return read(&self.payload).map_err(|error| FoldError::unreadable(self, error));
         }
         if E::NAMES.len() > 1
-            && let Some(read) = next_past(self.schema, E::VERSION, |version| E::past(&self.name, version))
+            && let Some(read) =
+                next_past(self.schema, E::VERSION, |version| E::past(&self.name, version))
             && let Ok(event) = read(&self.payload)
         {
             return Ok(event);

@@ -94,8 +94,8 @@ pub use message::{
 #[doc(inline)]
 pub use page::{Page, Paged};
 pub use personal::{
-    CipherError, Decryption, Person, PersonCipher, Personal, PersonalForm, UnreadFields, add_shard_mark,
-    blind_index_id, is_of_blind_index, person_id, person_record, split_shard_mark,
+    CipherError, Decryption, Person, PersonCipher, Personal, PersonalForm, UnreadFields,
+    add_shard_mark, blind_index_id, is_of_blind_index, person_id, person_record, split_shard_mark,
 };
 pub use position::{Offset, ParsePositionError, Position};
 pub use projection::{

@@ -103,7 +103,11 @@ impl EventShape {
     pub fn schema_for(&self, name: &str, version: u32) -> Option<Schema> {
         let past = |version| (self.has_past)(name, version).then_some(version);
         if let Some(version) = past(version).or_else(|| next_past(version, self.version, past)) {
-            return self.past.iter().find(|past| past.name == name && past.version == version).copied();
+            return self
+                .past
+                .iter()
+                .find(|past| past.name == name && past.version == version)
+                .copied();
         }
         (name == self.name && version <= self.version).then_some(self.schema)
     }
@@ -119,7 +123,12 @@ impl EventShape {
     }
 
     /// The current type reads a version without a past schema of its own, if the next past schema `refuses` it.
-    fn schema_unless(&self, name: &str, version: u32, refuses: &dyn Fn(&Schema) -> bool) -> Option<Schema> {
+    fn schema_unless(
+        &self,
+        name: &str,
+        version: u32,
+        refuses: &dyn Fn(&Schema) -> bool,
+    ) -> Option<Schema> {
         let first = self.schema_for(name, version)?;
         let is_left = first.version != version && name == self.name && refuses(&first);
         Some(if is_left { self.schema } else { first })

@@ -153,13 +153,17 @@ impl Person {
     }
 
     /// As [`decrypt`](Self::decrypt), for a response: no caller of this release asks for a field that `T` lacks.
-    pub(super) fn decrypt_known_fields<T: Wire, F: Format>(&self, data: &Personal<T, F>) -> Result<T, Fault> {
+    pub(super) fn decrypt_known_fields<T: Wire, F: Format>(
+        &self,
+        data: &Personal<T, F>,
+    ) -> Result<T, Fault> {
         self.decode::<T, F>(&self.decrypt_bytes(&data.encrypted)?)
     }
 
     fn decode<T: Wire, F: Format>(&self, text: &[u8]) -> Result<T, Fault> {
         F::decode_stored(text).map_err(|_| {
-            let message = format!("cannot decode data of person `{}` as `{}`", self.id(), type_name::<T>());
+            let message =
+                format!("cannot decode data of person `{}` as `{}`", self.id(), type_name::<T>());
             Fault::new(FaultCode::Unreadable, message)
         })
     }

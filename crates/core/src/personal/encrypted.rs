@@ -10,7 +10,9 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::ser::{Error as _, SerializeStruct};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Person, PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark};
+use super::{
+    Person, PersonId, Personal, PersonalForm, add_shard_mark, decryption, split_shard_mark,
+};
 use crate::shape::{Root, note_personal};
 use crate::{Fault, Format, SqlValue, ToSqlValue, Wire};
 

@@ -21,9 +21,13 @@ impl UnreadFields {
         let Some(paths) = &self.0 else { return Ok(()) };
         // Where the value was within its event is not known here.
         let is_unread = |inner: &str| {
-            paths.iter().any(|path| path.strip_suffix(inner).is_some_and(|outer| outer.ends_with('.')))
+            paths
+                .iter()
+                .any(|path| path.strip_suffix(inner).is_some_and(|outer| outer.ends_with('.')))
         };
-        let Some(path) = Shape::of::<F, T>().first_unread::<F>(text, &is_unread) else { return Ok(()) };
+        let Some(path) = Shape::of::<F, T>().first_unread::<F>(text, &is_unread) else {
+            return Ok(());
+        };
         let message = format!(
             "personal data has a value in `{path}`, which `{}` would drop; run a release that reads it, or if the \
              value is not needed, add its path within the event to `#[event(retired = […])]`",

@@ -48,7 +48,8 @@ pub(super) fn between(reader: &Graph, written: &Graph, retired: &[&str]) -> Vec<
 pub(super) fn refuses_all(reader: &Graph, written: &Graph) -> bool {
     let Node::Struct(own) = reader.node(reader.root) else { return false };
     let Node::Struct(other) = written.node(written.root) else { return false };
-    let is_number = |node: &Node| matches!(node, Node::Unsigned(_) | Node::Signed(_) | Node::Float(_));
+    let is_number =
+        |node: &Node| matches!(node, Node::Unsigned(_) | Node::Signed(_) | Node::Float(_));
     let is_unmet = |field: &Field| {
         let Some(source) = other.fields.iter().find(|source| field.reads(&source.name)) else {
             return other.rest.is_none() && !other.ignored.iter().any(|name| field.reads(name));
@@ -145,7 +146,9 @@ impl Comparison<'_> {
                 return other.field(tag).is_some() || other.ignored.contains(tag);
             }
             (Node::Text, Node::Enum(written @ Enum { tag: None, .. })) => {
-                return written.written().all(|variant| *written_graph.node(variant.node) == Node::Unit);
+                return written
+                    .written()
+                    .all(|variant| *written_graph.node(variant.node) == Node::Unit);
             }
             (Node::Uuid, Node::Text) => return written_graph.is_text,
             (reader, written) => return holds(reader, written),
@@ -180,7 +183,8 @@ impl Comparison<'_> {
             (_, None) => {}
         }
         for field in reader.fields.iter().filter(|field| field.is_required) {
-            let is_omitted = source(field).is_some_and(|source| source.is_omitted && !source.is_required);
+            let is_omitted =
+                source(field).is_some_and(|source| source.is_omitted && !source.is_required);
             if is_new(&field) || is_omitted {
                 self.add(&joined(path, &field.name), DifferenceKind::FieldRequired, None);
             }
@@ -193,7 +197,8 @@ impl Comparison<'_> {
             return;
         }
         let has_optional = new.iter().any(|added| !added.is_required);
-        let kind = if has_optional { DifferenceKind::FieldRenamed } else { DifferenceKind::FieldGone };
+        let kind =
+            if has_optional { DifferenceKind::FieldRenamed } else { DifferenceKind::FieldGone };
         let alike = new.iter().find(|added| self.trial(added.node, field.node, path).is_empty());
         self.add(path, kind, alike.or(new.first()).map(|added| added.name.clone()));
     }
@@ -235,7 +240,8 @@ impl Comparison<'_> {
             }
             trials.push(found);
         }
-        let is_of_kind = |found: &Vec<Difference>| found.iter().all(|difference| difference.path != path);
+        let is_of_kind =
+            |found: &Vec<Difference>| found.iter().all(|difference| difference.path != path);
         let nearest = trials.into_iter().filter(is_of_kind).min_by_key(Vec::len);
         nearest.map(|found| self.found.extend(found)).is_some()
     }

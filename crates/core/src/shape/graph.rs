@@ -176,7 +176,8 @@ impl Graph {
             *part = self.move_node(*part, places, moved);
         }
         let kind = self.lists.get(&index);
-        let is_equal = |place: &usize| moved.nodes[*place] == node && moved.lists.get(place) == kind;
+        let is_equal =
+            |place: &usize| moved.nodes[*place] == node && moved.lists.get(place) == kind;
         let place = match places[index] {
             Place::At(placeholder) => placeholder,
             _ => (0..moved.nodes.len()).find(is_equal).unwrap_or(moved.nodes.len()),

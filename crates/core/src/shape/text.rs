@@ -46,7 +46,9 @@ impl Text<'_> {
             Node::Text => "text".to_owned(),
             Node::Uuid => "uuid".to_owned(),
             Node::Optional(inner) => format!("{}?", self.of(*inner)),
-            Node::List(item) if graph.is_list_of(node, ListKind::Set) => format!("set [{}]", self.of(*item)),
+            Node::List(item) if graph.is_list_of(node, ListKind::Set) => {
+                format!("set [{}]", self.of(*item))
+            }
             Node::List(item) => format!("[{}]", self.of(*item)),
             Node::Tuple(items) => format!("({})", self.all(items).join(", ")),
             Node::Map(key, value) => format!("{{[{}]: {}}}", self.of(*key), self.of(*value)),

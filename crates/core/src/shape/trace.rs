@@ -35,7 +35,12 @@ pub(super) fn graph_of(root: Root, mut names: BTreeSet<String>) -> Graph {
         loop {
             let mut tracer = Tracer { names: names.clone(), ..Tracer::default() };
             let node = tracer.root(root);
-            let mut graph = Graph { is_text: root.is_text(), root: node, nodes: tracer.nodes, lists: tracer.lists };
+            let mut graph = Graph {
+                is_text: root.is_text(),
+                root: node,
+                nodes: tracer.nodes,
+                lists: tracer.lists,
+            };
             for (root, node, values) in &tracer.roots {
                 names.extend(written::mark(&mut graph, *root, *node, values));
             }

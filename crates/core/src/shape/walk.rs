@@ -125,8 +125,10 @@ impl<'a> Walk<'a> {
             (Node::Uuid, Value::Text(_)) => {}
             (Node::Struct(_) | Node::Map(..) | Node::Tuple(_) | Node::Unit, _) => fits = false,
             _ => {
-                fits =
-                    matches!(value, Value::Other(_) | Value::Bool | Value::Integer(_) | Value::Bytes)
+                fits = matches!(
+                    value,
+                    Value::Other(_) | Value::Bool | Value::Integer(_) | Value::Bytes
+                )
             }
         }
         fits

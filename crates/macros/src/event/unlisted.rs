@@ -16,7 +16,8 @@ pub(super) fn unlisted_constant(item: &DeriveInput) -> Option<TokenStream> {
     if !fields.iter().any(|field| has_serde_option(&field.attrs, "flatten")) {
         return None;
     }
-    let omitted = fields.into_iter().filter(|field| has_serde_option(&field.attrs, "skip_serializing_if"));
+    let omitted =
+        fields.into_iter().filter(|field| has_serde_option(&field.attrs, "skip_serializing_if"));
     let names: BTreeSet<String> = omitted.flat_map(names_of).collect();
     Some(quote!(const UNLISTED: &'static [&'static str] = &[#(#names),*];))
 }
@@ -26,9 +27,11 @@ fn names_of(field: &Field) -> Vec<String> {
     let Some(ident) = &field.ident else { return Vec::new() };
     let snake = ident.unraw().to_string();
     let kebab = snake.replace('_', "-");
-    let pascal: String = snake.split('_').map(|word| with_first(word, char::to_ascii_uppercase)).collect();
+    let pascal: String =
+        snake.split('_').map(|word| with_first(word, char::to_ascii_uppercase)).collect();
     let camel = with_first(&pascal, char::to_ascii_lowercase);
-    let mut names = vec![snake.to_ascii_uppercase(), kebab.to_ascii_uppercase(), snake, kebab, pascal, camel];
+    let mut names =
+        vec![snake.to_ascii_uppercase(), kebab.to_ascii_uppercase(), snake, kebab, pascal, camel];
     for attribute in field.attrs.iter().filter(|attribute| attribute.path().is_ident("serde")) {
         let options = attribute.meta.to_token_stream().to_string();
         names.extend(options.split('"').skip(1).step_by(2).map(str::to_owned));

@@ -34,7 +34,8 @@ impl Part for ClockCheck {
 
 impl Part for Releases {
     fn findings(&self, node: &NodeContext, found: &mut Vec<Finding>) {
-        for why in self.warnings(node.journal.term()).into_iter().chain(self.catalog.blocked_read()) {
+        for why in self.warnings(node.journal.term()).into_iter().chain(self.catalog.blocked_read())
+        {
             found.push(FindingCode::EventSchemaHeld.finding(why));
         }
     }

@@ -101,7 +101,8 @@ impl Tracer {
     /// next round asks.
     fn variants_beside_other(&self, at_tag: Place<'_>) -> Option<Vec<Value>> {
         let other = at_tag(Value::NO_NAME).variant?;
-        let is_own = |name: &Value| at_tag(name.clone()).variant.is_some_and(|variant| variant != other);
+        let is_own =
+            |name: &Value| at_tag(name.clone()).variant.is_some_and(|variant| variant != other);
         let mut names: Vec<_> = (0..VARIANTS_MAX).map(Value::Integer).take_while(is_own).collect();
         names.push(Value::Integer(names.len() as u64));
         names.extend(self.names.iter().map(|name| Value::owned_text(name)).filter(is_own));
@@ -158,6 +159,10 @@ impl Tracer {
             return self.leaf(Node::Opaque, sample);
         }
         let node = self.push(Node::Untagged(variants.iter().map(|variant| variant.node).collect()));
-        Traced { node, sample, shown: variants.into_iter().flat_map(|variant| variant.shown).collect() }
+        Traced {
+            node,
+            sample,
+            shown: variants.into_iter().flat_map(|variant| variant.shown).collect(),
+        }
     }
 }

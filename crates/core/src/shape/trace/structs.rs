@@ -99,7 +99,8 @@ impl Tracer {
         node: usize,
     ) -> Traced {
         let is_listed = listed.is_some();
-        let mut fields = Fields { at, is_listed, found: Vec::new(), required: Vec::new(), needed: Vec::new() };
+        let mut fields =
+            Fields { at, is_listed, found: Vec::new(), required: Vec::new(), needed: Vec::new() };
         self.add_listed(&mut fields, listed.unwrap_or_default());
         let completion = self.add_required(&mut fields);
         if let Completion::Tag(tag) = completion {
@@ -143,7 +144,8 @@ impl Tracer {
         for &name in names {
             let key = Value::text(name);
             let hole = fields.read_one(&key, Value::Hole);
-            let same = numbers.iter().position(|number| hole.field.is_some() && *number == hole.field);
+            let same =
+                numbers.iter().position(|number| hole.field.is_some() && *number == hole.field);
             let Some(index) = same else {
                 let traced = self.field(fields, &key, &hole);
                 fields.push(name, traced);
@@ -221,7 +223,9 @@ impl Tracer {
             }
             self.add_optional(fields, &key, Some(name));
             let index = fields.position(name);
-            let Some(sample) = index.and_then(|index| fields.found[index].1.sample.clone()) else { return };
+            let Some(sample) = index.and_then(|index| fields.found[index].1.sample.clone()) else {
+                return;
+            };
             fields.needed.push((key, sample));
         }
     }

@@ -84,8 +84,9 @@ impl EventType {
             ));
         }
         // Catch panics, since decoding may run an upcast: the program's own code that converts an older version.
-        catch_unwind(AssertUnwindSafe(|| (self.decode)(event)))
-            .unwrap_or_else(|panic| Err(format!("its upcast panicked: {}", panic_message(&*panic))))?;
+        catch_unwind(AssertUnwindSafe(|| (self.decode)(event))).unwrap_or_else(|panic| {
+            Err(format!("its upcast panicked: {}", panic_message(&*panic)))
+        })?;
         (self.shape)().check_whole(event).map_err(|why| format!("it {why}"))
     }
 }

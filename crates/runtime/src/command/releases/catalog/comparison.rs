@@ -235,7 +235,9 @@ pub(super) fn reads(event: &EventShape, entry: &StoredEntry) -> bool {
 
 fn compare_type(event: &EventShape, entry: &StoredEntry) -> Vec<Refusal> {
     // A newer version makes the node outdated instead, and a past schema that is written by hand has no shape.
-    let Some(schema) = event.schema_for_shape(&entry.name, entry.version, &entry.shape) else { return Vec::new() };
+    let Some(schema) = event.schema_for_shape(&entry.name, entry.version, &entry.shape) else {
+        return Vec::new();
+    };
     let is_current = schema.name == event.name && schema.version == event.version;
     let reader = if is_current { Reader::Event } else { Reader::Past };
     let mut refusals = refusals_of(entry, reader, schema.differences(&entry.shape));
@@ -317,14 +319,22 @@ fn reply_schema(answers: &AnswerTypes, version: u32) -> Option<Schema> {
     }
 }
 
-fn compare_reply(entry: &StoredEntry, answers: &AnswerTypes, stored: &StoredCatalog) -> Vec<Refusal> {
+fn compare_reply(
+    entry: &StoredEntry,
+    answers: &AnswerTypes,
+    stored: &StoredCatalog,
+) -> Vec<Refusal> {
     let Some(schema) = reply_schema(answers, entry.version) else { return Vec::new() };
     let differences = answer_differences(&schema, entry, stored);
     let is_current = schema.version == answers.reply.version;
     refusals_of(entry, if is_current { Reader::Reply } else { Reader::Past }, differences)
 }
 
-fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes, stored: &StoredCatalog) -> Vec<Refusal> {
+fn compare_rejection(
+    entry: &StoredEntry,
+    answers: &AnswerTypes,
+    stored: &StoredCatalog,
+) -> Vec<Refusal> {
     let has_code = answers
         .codes
         .map(|codes| codes.iter().any(|(code, _)| Some(*code) == entry.code.as_deref()));
@@ -333,8 +343,7 @@ fn compare_rejection(entry: &StoredEntry, answers: &AnswerTypes, stored: &Stored
     let mut differences = answer_differences(&answers.rejection, entry, stored);
     differences.retain(|difference| {
         let (first, _) = difference.path.split_once('.').unwrap_or((&difference.path, ""));
-        let is_stored =
-            first.is_empty() || variant.is_none_or(|variant| variant == first);
+        let is_stored = first.is_empty() || variant.is_none_or(|variant| variant == first);
         match difference.kind {
             // A rejection whose variant is renamed is found by its code.
             DifferenceKind::VariantGone if first == difference.path => {

@@ -9,7 +9,11 @@ use catga_core::{Difference, DifferenceKind, Schema};
 use super::stored::{StoredCatalog, StoredEntry};
 
 /// What `reader` would misread of the answers of `entry`, without the fields that are only removed.
-pub(super) fn answer_differences(reader: &Schema, entry: &StoredEntry, stored: &StoredCatalog) -> Vec<Difference> {
+pub(super) fn answer_differences(
+    reader: &Schema,
+    entry: &StoredEntry,
+    stored: &StoredCatalog,
+) -> Vec<Difference> {
     let mut differences = reader.differences(&entry.shape);
     differences.retain(|difference| !is_removal(difference));
     if !differences.iter().any(is_rename) {
@@ -22,7 +26,8 @@ pub(super) fn answer_differences(reader: &Schema, entry: &StoredEntry, stored: &
     let alike = stored.entries.iter().filter(is_alike);
     let mut shapes: Vec<_> = alike.map(|other| other.shape.clone()).collect();
     // A removal before `entry` does not count, since the field has come back.
-    let first_later = shapes.iter().position(|shape| *shape == entry.shape).map_or(shapes.len(), |own| own + 1);
+    let first_later =
+        shapes.iter().position(|shape| *shape == entry.shape).map_or(shapes.len(), |own| own + 1);
     shapes.push(reader.shape());
     let mut removals = Vec::new();
     for (index, later) in shapes.iter().enumerate().skip(first_later) {

@@ -6,7 +6,9 @@
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent};
+use catga_core::{
+    Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent,
+};
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
 use futures_util::FutureExt;
@@ -178,7 +180,8 @@ fn dropped_value(reader: &EventShape, event: &RecordedEvent) -> Option<Fault> {
     if !event.is_in(reader.categories) {
         return None;
     }
-    let why = reader.check_whole(event).err().filter(|_| !Failpoint::EventReadInPart.is_active())?;
+    let why =
+        reader.check_whole(event).err().filter(|_| !Failpoint::EventReadInPart.is_active())?;
     let message = format!("the event `{}` at position {} {why}", event.name, event.meta.position);
     Some(Fault::new(FaultCode::UpgradePending, message))
 }

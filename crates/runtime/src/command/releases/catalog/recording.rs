@@ -8,7 +8,10 @@ use std::any::TypeId;
 use std::sync::atomic::Ordering;
 
 use catga_core::saga::StepResult;
-use catga_core::{EventMeta, EventShape, Fault, NewEvent, Position, RecordedEvent, StreamName, Timestamp, payload_hash};
+use catga_core::{
+    EventMeta, EventShape, Fault, NewEvent, Position, RecordedEvent, StreamName, Timestamp,
+    payload_hash,
+};
 use catga_engine::{Effect, RecordWrite};
 use catga_journal::AnswerVersion;
 use futures_util::FutureExt;
@@ -87,10 +90,17 @@ impl JournalCatalog {
             schema: event.schema,
             payload: event.payload.clone(),
             tags: event.tags.as_slice().into(),
-            meta: EventMeta::new(Position::default(), event.stream.clone(), 1, Timestamp::default()),
+            meta: EventMeta::new(
+                Position::default(),
+                event.stream.clone(),
+                1,
+                Timestamp::default(),
+            ),
         };
         let mut types = self.declarations.certain_events();
-        if let Some(entry) = types.find_map(|own| self.declarations.entry_of_recorded(own, &recorded)) {
+        if let Some(entry) =
+            types.find_map(|own| self.declarations.entry_of_recorded(own, &recorded))
+        {
             self.add_entry(&entry);
         }
     }

@@ -22,7 +22,9 @@ pub(super) struct Unread {
 impl JournalCatalog {
     /// Marks those of `events` at which [`RecordedEvent::decode`] must look for a value that its type would drop.
     pub(crate) async fn mark_unread(&self, events: &mut [RecordedEvent]) -> Result<(), Fault> {
-        let Some(last) = events.iter().map(|event| event.meta.position.offset).max() else { return Ok(()) };
+        let Some(last) = events.iter().map(|event| event.meta.position.offset).max() else {
+            return Ok(());
+        };
         if self.may_lack_entries(last) {
             Box::pin(self.refresh_upto(last)).await?;
         }
@@ -47,7 +49,8 @@ impl JournalCatalog {
         let unread = &mut state.unread;
         let known_paths = unread.paths.len();
         for entry in &state.stored.entries[unread.compared..] {
-            let types = self.declarations.named.events.iter().chain(&self.declarations.linked.events);
+            let types =
+                self.declarations.named.events.iter().chain(&self.declarations.linked.events);
             for difference in types.flat_map(|event| misread_by(event, entry)) {
                 unread.events.insert(entry.name.clone());
                 if difference.kind != DifferenceKind::FieldRequired {

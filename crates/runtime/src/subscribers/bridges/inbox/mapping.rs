@@ -9,8 +9,8 @@ use std::sync::Arc;
 use catga_broker::{BrokerMessage, CommandRow};
 use catga_core::secret_fields::with_blank_passwords;
 use catga_core::{
-    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape, encoded, next_past,
-    panic_message,
+    Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape, encoded,
+    next_past, panic_message,
 };
 
 use super::Inbox;
@@ -371,8 +371,10 @@ fn check_fields<C: Command>(message: &BrokerMessage) -> Result<(), MapError> {
 /// True if `message` is a `C` by its type, and the program's function has made no more of it than serde does. Of any
 /// other message, the function may pick what it wants.
 fn is_plainly_decoded<C: Command>(message: &BrokerMessage, command: &C) -> bool {
-    let digest = |command: &C| encoded::<C::Format, _>(command).ok().map(|bytes| C::Format::digest(&bytes));
-    type_of(message) == Some(C::NAME) && message.json::<C>().is_ok_and(|plain| digest(&plain) == digest(command))
+    let digest =
+        |command: &C| encoded::<C::Format, _>(command).ok().map(|bytes| C::Format::digest(&bytes));
+    type_of(message) == Some(C::NAME)
+        && message.json::<C>().is_ok_and(|plain| digest(&plain) == digest(command))
 }
 
 /// The error of a message that has a value which this release would drop.
