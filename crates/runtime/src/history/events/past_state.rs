@@ -15,10 +15,10 @@ use catga_core::{
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 
-use crate::command::releases::catalog::JournalCatalog;
 use crate::base::context::check_incarnation;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
+use crate::command::releases::catalog::JournalCatalog;
 use crate::command::views::note_condition;
 
 /// The number of events per read.
