@@ -13,6 +13,7 @@ mod merging;
 pub(crate) mod metrics_page;
 mod policy_faults;
 mod program_paths;
+mod replaced_routes;
 pub(crate) mod route;
 mod settings;
 mod shard_faults;

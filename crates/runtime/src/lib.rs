@@ -107,7 +107,7 @@ pub use node::performance::Performance;
 #[doc(hidden)]
 pub use node::questions::{Question, Questions, Responder};
 #[doc(hidden)]
-pub use node::route_keys::{RouteKeys, SentRequest};
+pub use node::route_keys::{EarlierRun, RecordedRequest, RouteKeys, SentRequest};
 #[doc(hidden)]
 pub use node::start::trial::Trial;
 pub use node::{Node, NodeHandle};

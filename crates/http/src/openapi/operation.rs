@@ -106,6 +106,7 @@ struct MessageType {
     reply_source: SchemaSource,
     is_handled_by: fn(&Node) -> bool,
     annotated_fields: &'static [&'static str],
+    retired: &'static [&'static str],
     rejections: Rejections,
 }
 
@@ -123,6 +124,7 @@ impl Operation {
             reply_source,
             is_handled_by: Node::handles::<M>,
             annotated_fields: M::ANNOTATED_FIELDS,
+            retired: M::RETIRED,
             rejections: <M::Error as DomainError>::REJECTIONS,
         };
         Self::new(path, route, &message)
@@ -137,6 +139,8 @@ impl Operation {
         });
         let description = schema.root["description"].as_str();
         let summary = description.and_then(|text| text.lines().next()).map(ToOwned::to_owned);
+        let mut fields = Fields::of(&schema);
+        fields.retired = message.retired;
         Self {
             is_live: route.is_live,
             is_paged: (message.reply_source.name)() == PAGED,
@@ -154,7 +158,7 @@ impl Operation {
             answer_path: None,
             message: message.name,
             is_handled_by: message.is_handled_by,
-            fields: Arc::new(Fields::of(&schema)),
+            fields: Arc::new(fields),
             annotated_fields: message.annotated_fields,
             schema,
             reply: message.has_reply.then(|| (message.reply)(message.reply_source, Usage::Other)),

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga_host::without_mark;
 use serde_json::Value;
 
 use crate::request::spelling::is_alike;
@@ -23,6 +24,8 @@ pub(crate) struct Fields {
     pub(crate) has_flattened: bool,
     /// The names of the fields at any depth; empty if each unknown field is an error anyway.
     pub(crate) spellings: BTreeSet<String>,
+    /// The paths of the fields that the command drops on purpose, such as `lines.note`.
+    pub(crate) retired: &'static [&'static str],
 }
 
 pub(crate) struct Field {
@@ -66,6 +69,15 @@ impl Fields {
             fields.spellings = message.field_names(&[]);
         }
         fields
+    }
+
+    /// True if `body` may have a retired field.
+    pub(crate) fn has_retired(&self, body: &[u8]) -> bool {
+        if self.retired.is_empty() || body.is_empty() {
+            return false;
+        }
+        let Ok(json) = serde_json::from_slice(without_mark(body)) else { return true };
+        self.retired.iter().any(|path| has_path(&json, path))
     }
 
     /// The field `name`, perhaps in another spelling, or a list with `[]`.
@@ -152,6 +164,17 @@ impl Field {
             Some(known) => known.push(other.clone()),
             None => self.schema = object! { "anyOf": [&self.schema, other] },
         }
+    }
+}
+
+/// True if `json` has a field at a `path` such as `lines.note`, which names no items of lists.
+fn has_path(json: &Value, path: &str) -> bool {
+    if let Value::Array(items) = json {
+        return items.iter().any(|item| has_path(item, path));
+    }
+    match path.split_once('.') {
+        Some((name, rest)) => json.get(name).is_some_and(|field| has_path(field, rest)),
+        None => json.get(path).is_some(),
     }
 }
 

@@ -14,6 +14,7 @@ use super::errors::styled;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
+use super::replaced_routes::refuse_retries;
 use super::shard_faults::{at_any_shard, shard_faults};
 use super::tenant_faults::tenant_faults;
 use super::tenant_field::fill_tenant_fields;
@@ -331,6 +332,8 @@ impl Assembly {
         if self.node.is_shard() {
             router = router.layer(from_fn(at_any_shard));
         }
+        let title = Arc::<str>::from(&*self.title);
+        let router = router.layer(from_fn_with_state((self.node.clone(), title), refuse_retries));
         let node = self.node.clone();
         let watch = move |request, next| node.in_axum_handler(side_effects::watch(request, next));
         let router = router.layer(from_fn(watch));

@@ -4,6 +4,7 @@
 
 #![warn(clippy::too_many_lines)]
 
+mod call_error;
 mod exchange;
 mod live;
 mod reading;
@@ -26,29 +27,28 @@ use catga_core::{
 };
 use catga_runtime::RouteKeys;
 
+use self::call_error::CallError;
 use self::exchange::Exchange;
 pub(crate) use self::exchange::{Exchanges, Typed};
+use self::refused_retry::if_recorded;
 pub(crate) use self::stream_check::{ReplyCheck, StreamCheck};
-use crate::auth::access::{AccessError, AdmittedClient, CallerFields, Guard};
+use crate::auth::access::{AdmittedClient, CallerFields, Guard};
 use crate::auth::principal::PrincipalReader;
 use crate::base::forwarded_prefix::add_forwarded_prefix;
-use crate::base::invalid::Invalid;
 use crate::observer::pending::PendingRequest;
 use crate::observer::{Observer, RequestInfo, RouteMetrics};
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::without_names;
 use crate::request::body;
-use crate::request::body::BodyError;
 use crate::request::call_headers::CallHeaders;
 use crate::request::coding;
-use crate::request::coding::CodingError;
 use crate::request::fields::Fields;
-use crate::request::preconditions::{self, PreconditionFailed};
+use crate::request::preconditions;
 use crate::response::error_style::ErrorStyle;
 use crate::response::etag::EntityTag;
 use crate::response::location::set_location;
 use crate::response::page;
-use crate::response::problem::{Problem, Rejected};
+use crate::response::problem::Problem;
 use crate::response::reply::{VISIBLE, json_bytes, keep_private, set_position};
 use crate::routes::Assembly;
 use crate::routes::streams::StreamLimiter;
@@ -97,39 +97,6 @@ struct AnswerRoute {
     metrics: RouteMetrics,
     /// Omits the route's rate limits, since fetching the answer starts no saga.
     guard: Guard,
-}
-
-/// Why a request gets a problem document in place of a reply.
-enum CallError {
-    Access(AccessError),
-    Invalid(Vec<Invalid>),
-    Body(BodyError),
-    Coding(CodingError),
-    Precondition(PreconditionFailed),
-    Domain(Rejected),
-    Fault(Fault),
-    AfterSideEffects(Box<Self>),
-}
-
-impl From<Failure<Rejected>> for CallError {
-    fn from(failure: Failure<Rejected>) -> Self {
-        match failure {
-            Failure::Domain(error) => Self::Domain(error),
-            Failure::Fault(fault) => Self::Fault(fault),
-        }
-    }
-}
-
-impl From<AccessError> for CallError {
-    fn from(error: AccessError) -> Self {
-        Self::Access(error)
-    }
-}
-
-impl From<PreconditionFailed> for CallError {
-    fn from(failed: PreconditionFailed) -> Self {
-        Self::Precondition(failed)
-    }
 }
 
 impl Endpoint {
@@ -282,12 +249,16 @@ impl Endpoint {
         let mut exchange = self.exchanges.begin();
         let path = self.path_of(parts).await;
         let read = self.read(exchange.draft(), parts, path.as_ref(), &body, &admitted, invalid);
+        let mut sent =
+            keys.and_then(|_| self.hash_request(exchange.draft(), parts, path.as_ref(), &body));
         if let Err(error) = read {
-            return Err(Box::pin(self.with_earlier_run(error, headers)).await);
+            return Box::pin(self.answer_invalid(error, sent, &mut *exchange, parts, headers)).await;
         }
         headers.set_key_retention(self.key_retention);
         if let Some(keys) = keys {
-            let sent = self.hash_request(exchange.draft(), parts, path.as_ref(), &body);
+            if self.fields.has_retired(&body) {
+                sent = Box::pin(if_recorded(keys, sent, headers)).await.map_err(CallError::Fault)?;
+            }
             keys.admit(headers.context_mut(), sent).await.map_err(CallError::Fault)?;
         }
         let replied = exchange.call(node, headers).await;
@@ -302,16 +273,14 @@ impl Endpoint {
         }
         match replied.answer {
             Ok(()) => self.respond(&*exchange, parts).await,
-            Err(Failure::Domain(error)) if headers.is_conditional && exchange.is_changed() => {
-                Err(PreconditionFailed(error.text).into())
-            }
             // A layer validates the command before the node looks for its key.
             Err(Failure::Fault(fault))
                 if !has_report && fault.code() == FaultCode::InvalidMessage =>
             {
-                Err(Box::pin(self.with_earlier_run(CallError::Fault(fault), headers)).await)
+                let error = CallError::Fault(fault);
+                Box::pin(self.answer_invalid(error, sent, &mut *exchange, parts, headers)).await
             }
-            Err(failure) => Err(failure.into()),
+            Err(failure) => Err(CallError::of_failure(failure, &*exchange, headers)),
         }
     }
 

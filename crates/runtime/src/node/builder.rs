@@ -292,6 +292,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     /// Adds an edge layer, which runs once per call on the node that was called.
     pub fn edge<L: Layer>(mut self, layer: L) -> Builder<B, Stack<Arc<E>, L>, H> {
         self.note_layer::<L>();
+        self.steps.push(Box::new(|assembly| assembly.has_edge_layers = true));
         let Self { options, backend, edge_layers, handler_layers, steps } = self;
         let edge_layers = Arc::new(Stack::new(edge_layers, layer));
         Builder { options, backend, edge_layers, handler_layers, steps }

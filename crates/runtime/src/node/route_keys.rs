@@ -1,27 +1,33 @@
-//! Keeps an HTTP request from running twice when a new release serves its route with another command.
+//! Keeps an HTTP request from running twice when a new release serves it with another command.
 //!
 //! An idempotency key is scoped to the name of a command, but a client knows only the route. Suppose that
 //! `POST /orders` ran `PlaceOrder` in the old release, and runs `SubmitOrder` in the new one. The new release then
 //! records the keys of that route in the scope of `PlaceOrder`. So a request has one key in both releases, and the engine
 //! commits only one effect for it.
 //!
-//! Before a command serves its first key at a route, it writes the record `catga.agenda/route/HASH/COMMAND`, which
-//! never changes. Its value is the command whose scope it uses there, or is empty for its own. That scope is
+//! Before a command serves its first key at a route, it [`records`] its scope there, which is
 //!
 //! 1. the one of the last command that has served the route; or else
 //! 2. the one that the command has taken over at another route, so that renaming a path changes no key; or else
 //! 3. its own.
+//!
+//! If the path changes too, no route connects the two commands. So a node also records which commands it serves side by
+//! side. A command refuses the keys of each command of its program that was never served beside it.
+
+mod earlier_run;
+mod records;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, MessageId, Offset, StreamName, payload_hash};
+use catga_core::{Context, Fault, FaultCode, MessageId, StreamName, payload_hash};
 use catga_host::timeout;
-use catga_journal::Journal;
+use catga_journal::{Journal, RecordWatch};
 use parking_lot::Mutex;
-use tokio::sync::OnceCell;
 
+pub use self::earlier_run::{EarlierRun, RecordedRequest};
+use self::records::{PREFIX, RouteRecord, ServedSet, StoredRoutes};
 use super::NodeInner;
 use crate::Node;
 use crate::base::context::last_event;
@@ -30,11 +36,6 @@ use crate::command::admission::request_digest;
 use crate::command::commit::Writes;
 use crate::command::faults::{ran_as_other_command, too_late};
 use crate::sagas::SagaId;
-
-const PREFIX: &str = "catga.agenda/route/";
-
-/// How many records one read of the journal returns at most.
-const PAGE_LEN: usize = 256;
 
 /// For `catga-http`: identifies the requests of one route that have an idempotency key.
 #[derive(Debug)]
@@ -57,9 +58,9 @@ pub struct SentRequest {
 impl RouteKeys {
     /// Notes that `node` serves `path`, which includes the method, with `command`, in the routes with this `title`.
     pub fn new(node: &Node, title: &str, path: &str, command: &'static str) -> Self {
-        let hash = payload_hash(format!("{title}\n{path}").as_bytes());
+        let hash = route_hash(title, path);
         let routes = &node.0.serving.routes;
-        routes.served.lock().push((hash, command));
+        routes.served.lock().add(title, hash, command);
         let route = routes.get(hash, command);
         Self { node: node.clone(), route, path: payload_hash(path.as_bytes()) }
     }
@@ -67,52 +68,29 @@ impl RouteKeys {
     /// Identifies the request in the `context` of its call. Without `sent`, its command identifies it.
     ///
     /// # Errors
-    /// When another command of this route has run with the key, or the journal is not available.
+    /// When a command that this one has replaced has run with the key, or the journal is not available.
     pub async fn admit(
         &self,
         context: &mut Context,
         sent: Option<SentRequest>,
     ) -> Result<(), Fault> {
         context.request.route = self.route.hash;
-        if let Some(SentRequest { hash, has_password }) = sent {
-            let form = self.path ^ u64::from(has_password);
-            context.request.digest = request_digest(self.route.command, form, hash);
+        if let Some(sent) = sent {
+            context.request.digest = self.digest_of(sent);
         }
         self.route.admit(&self.node.0, context).await
     }
 
-    /// True if a command of this route, in any release, has run with the key in `context`. It writes nothing.
-    ///
-    /// # Errors
-    /// When the journal is not available.
-    pub async fn has_run(&self, context: &Context) -> Result<bool, Fault> {
-        let node = &self.node.0.context;
-        let journal = &*node.journal;
-        // A follower may not have the first attempt yet.
-        node.confirmed_head(context.deadline.unwrap_or(node.limits.deadline)).await?;
-
-        let Route { hash, command: own, .. } = *self.route;
-        let mut commands = BTreeSet::from([Arc::<str>::from(own)]);
-        // Only a `Journal` with a clock can read ranges of records.
-        if journal.time_ms().is_some() {
-            for record in read_records(journal).await? {
-                if record.route == hash || *record.command == *own {
-                    commands.extend([record.command, record.scope]);
-                }
-            }
-        }
-        for command in &commands {
-            if has_key(journal, command, context).await?
-                || has_saga(journal, command, context).await?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    fn digest_of(&self, SentRequest { hash, has_password }: SentRequest) -> u64 {
+        request_digest(self.route.command, self.path ^ u64::from(has_password), hash)
     }
 }
 
-/// As [`RouteKeys::admit`], for a request that another shard has received and identified.
+fn route_hash(title: &str, path: &str) -> u64 {
+    payload_hash(format!("{title}\n{path}").as_bytes())
+}
+
+/// As [`RouteKeys::admit`], for a request that another shard or application has received and identified.
 pub(crate) async fn admit_passed_request(
     node: &NodeInner,
     command: &'static str,
@@ -122,19 +100,68 @@ pub(crate) async fn admit_passed_request(
     route.admit(node, context).await
 }
 
-/// The routes that a node knows, by their hash and their command.
+/// The routes that a node knows.
 #[derive(Default)]
 pub(crate) struct RouteRecords {
     known: Mutex<HashMap<(u64, &'static str), Arc<Route>>>,
+    served: Mutex<Served>,
+    /// A copy of the records, with a watch that reports a later write, as by another release in a rollout.
+    copy: Mutex<Option<(Arc<RecordWatch>, Arc<StoredRoutes>)>>,
+}
+
+/// What the routers of this node serve.
+#[derive(Clone, Default)]
+struct Served {
     /// Two routers of one node may have the same path with different commands, on two ports or below two prefixes. Such
     /// a command must not be mistaken for the command of another release.
-    served: Mutex<Vec<(u64, &'static str)>>,
+    routes: BTreeSet<(u64, &'static str)>,
+    set: ServedSet,
+}
+
+impl Served {
+    fn add(&mut self, title: &str, route: u64, command: &'static str) {
+        self.routes.insert((route, command));
+        self.set.titles.insert(title.to_owned());
+        self.set.commands.insert(command.to_owned());
+    }
+
+    fn has(&self, record: &RouteRecord) -> bool {
+        self.routes.iter().any(|(route, command)| {
+            *route == record.route && **command == *record.command
+        })
+    }
+
+    /// True if `stored` needs the set. A node without routers, which only gets passed requests, has none.
+    fn is_missing_in(&self, stored: &StoredRoutes) -> bool {
+        !self.routes.is_empty() && !stored.sets.contains(&self.set)
+    }
 }
 
 impl RouteRecords {
     fn get(&self, hash: u64, command: &'static str) -> Arc<Route> {
-        let new = || Arc::new(Route { hash, command, history: OnceCell::new() });
+        let new = || {
+            let reading = tokio::sync::Mutex::new(());
+            Arc::new(Route { hash, command, history: Mutex::new(None), reading })
+        };
         Arc::clone(self.known.lock().entry((hash, command)).or_insert_with(new))
+    }
+
+    /// The copy of the records, unless the journal has changed them since.
+    fn current_copy(&self) -> Option<Arc<StoredRoutes>> {
+        let mut copy = self.copy.lock();
+        copy.take_if(|(watch, _stored)| watch.take_lowest().is_some());
+        copy.as_ref().map(|(_watch, stored)| Arc::clone(stored))
+    }
+
+    async fn stored(&self, journal: &dyn Journal) -> Result<Arc<StoredRoutes>, Fault> {
+        if let Some(stored) = self.current_copy() {
+            return Ok(stored);
+        }
+        // The watch begins before the read, so that no write between the two is missed.
+        let watch = journal.watch_records(PREFIX);
+        let stored = Arc::new(StoredRoutes::read(journal).await?);
+        *self.copy.lock() = Some((watch, Arc::clone(&stored)));
+        Ok(stored)
     }
 }
 
@@ -143,37 +170,33 @@ impl RouteRecords {
 struct Route {
     hash: u64,
     command: &'static str,
-    history: OnceCell<RouteHistory>,
+    history: Mutex<Option<Arc<RouteHistory>>>,
+    /// Lets one request at a time read the history, so that only one writes the records.
+    reading: tokio::sync::Mutex<()>,
 }
 
 /// What the records say about a [`Route`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct RouteHistory {
+    /// The history holds while this is the node's copy of the records.
+    copy: Arc<StoredRoutes>,
     /// The command whose scope the keys have, unless that is the route's own.
     scope: Option<Arc<str>>,
-    /// The commands with which other releases have served the route.
-    others: Vec<Arc<str>>,
-}
-
-/// The record of one command at one route.
-struct RouteRecord {
-    route: u64,
-    command: Arc<str>,
-    scope: Arc<str>,
-    offset: Offset,
+    /// The commands with which other releases may have served its requests, and their scopes.
+    others: BTreeSet<Arc<str>>,
 }
 
 impl Route {
     /// Sets the scope of the key in `context`.
     async fn admit(&self, node: &NodeInner, context: &mut Context) -> Result<(), Fault> {
-        let history = match self.history.get() {
+        let history = match self.current_history(node) {
             Some(history) => history,
-            None => Box::pin(self.first_history(node, context)).await?,
+            None => Box::pin(self.history_in_time(node, context)).await?,
         };
         if history.scope.is_some() || !history.others.is_empty() {
             let journal = &*node.context.journal;
             context.request.key_scope =
-                Box::pin(self.scope_of_key(journal, history, context)).await?;
+                Box::pin(self.scope_of_key(journal, &history, context)).await?;
         }
         Ok(())
     }
@@ -202,55 +225,70 @@ impl Route {
         Ok(history.scope.clone())
     }
 
-    async fn first_history(
+    fn current_history(&self, node: &NodeInner) -> Option<Arc<RouteHistory>> {
+        let copy = node.serving.routes.current_copy()?;
+        self.history.lock().clone().filter(|history| Arc::ptr_eq(&history.copy, &copy))
+    }
+
+    async fn history_in_time(
         &self,
         node: &NodeInner,
         context: &Context,
-    ) -> Result<&RouteHistory, Fault> {
-        let history = self.history.get_or_try_init(|| self.read_or_record(node));
+    ) -> Result<Arc<RouteHistory>, Fault> {
         let limit = context.deadline.unwrap_or(node.context.limits.deadline);
+        let history = self.read_history(node);
         timeout(&*node.context.host, limit, history).await.map_err(|_| too_late())?
     }
 
-    /// Reads the records, and first writes that of this command if it is missing.
-    async fn read_or_record(&self, node: &NodeInner) -> Result<RouteHistory, Fault> {
-        let journal = &*node.context.journal;
-        // Such a `Journal` cannot read ranges of records.
-        if journal.time_ms().is_none() {
-            return Ok(RouteHistory::default());
+    /// Reads the records, and first writes those that are missing.
+    async fn read_history(&self, node: &NodeInner) -> Result<Arc<RouteHistory>, Fault> {
+        let _reading = self.reading.lock().await;
+        if let Some(history) = self.current_history(node) {
+            return Ok(history);
         }
-        // Each new record of the route writes this one too, so that two commands cannot both be the first.
+
+        let journal = &*node.context.journal;
+        let served = node.serving.routes.served.lock().clone();
+        let copy = node.serving.routes.stored(journal).await?;
+        let is_recorded = copy.of(self.hash, self.command).is_some() && !served.is_missing_in(&copy);
+        // A `Journal` without a time could not read the records back.
+        let stored = if is_recorded || journal.time_ms().is_none() {
+            Arc::clone(&copy)
+        } else {
+            Arc::new(self.record(node, &served).await?)
+        };
+
+        let own = stored.of(self.hash, self.command);
+        let scope = own.and_then(|own| self.foreign_scope(own));
+        let history = Arc::new(RouteHistory { copy, scope, others: self.others(&stored, &served) });
+        *self.history.lock() = Some(Arc::clone(&history));
+        Ok(history)
+    }
+
+    /// Writes the records of this route and of the `served` set, unless they exist. Returns all records.
+    async fn record(&self, node: &NodeInner, served: &Served) -> Result<StoredRoutes, Fault> {
+        let journal = &*node.context.journal;
         let last_change = StreamName::from_stored(format!("{PREFIX}{:016x}", self.hash));
         loop {
             let changed_at = journal.record(&last_change).await?.map(|record| record.offset);
-            let records = read_records(journal).await?;
-            let served = node.serving.routes.served.lock().clone();
-            let is_served = |record: &RouteRecord| served.contains(&(self.hash, &*record.command));
-            let (own, others): (Vec<_>, Vec<_>) = records
-                .iter()
-                .filter(|record| record.route == self.hash)
-                .partition(|record| *record.command == *self.command);
-            let others = others.into_iter().filter(|record| !is_served(record));
-            let is_foreign = |scope: &Arc<str>| **scope != *self.command;
-
-            if let Some(own) = own.first() {
-                let scope = Some(Arc::clone(&own.scope)).filter(is_foreign);
-                let others = others.map(|record| Arc::clone(&record.command)).collect();
-                return Ok(RouteHistory { scope, others });
+            let stored = StoredRoutes::read(journal).await?;
+            let mut writes = Writes::default();
+            if served.is_missing_in(&stored) {
+                served.set.add_to(&mut writes);
+            }
+            if stored.of(self.hash, self.command).is_none() {
+                let scope = self.first_scope(&stored, served);
+                writes.put(
+                    StreamName::from_stored(format!("{last_change}/{}", self.command)),
+                    Bytes::copy_from_slice(scope.as_deref().unwrap_or_default().as_bytes()),
+                );
+            }
+            if writes.records.is_empty() {
+                return Ok(stored);
             }
 
-            let elsewhere = records
-                .iter()
-                .find(|record| *record.command == *self.command && is_foreign(&record.scope));
-            let predecessor = others.max_by_key(|record| record.offset).or(elsewhere);
-            let scope = predecessor.map(|record| Arc::clone(&record.scope)).filter(is_foreign);
-            let mut writes = Writes::default();
             writes.require(last_change.clone(), changed_at);
             writes.put(last_change.clone(), Bytes::new());
-            writes.put(
-                StreamName::from_stored(format!("{last_change}/{}", self.command)),
-                Bytes::copy_from_slice(scope.as_deref().unwrap_or_default().as_bytes()),
-            );
             match node.commands.request_writes(writes).await {
                 Err(fault) if fault.code() == FaultCode::Contention => {
                     node.context.linearizable_head().await?;
@@ -259,27 +297,31 @@ impl Route {
             }
         }
     }
-}
 
-/// The records of the commands at all routes.
-async fn read_records(journal: &dyn Journal) -> Result<Vec<RouteRecord>, Fault> {
-    let mut records = Vec::new();
-    let mut next = Some(PREFIX.to_owned());
-    while let Some(from) = next {
-        let page = journal.records(PREFIX, &from, PAGE_LEN).await?;
-        records.extend(page.records.iter().filter_map(|(key, head)| {
-            let (route, command) = key.as_str().strip_prefix(PREFIX)?.split_once('/')?;
-            let scope = str::from_utf8(&head.value).ok()?;
-            Some(RouteRecord {
-                route: u64::from_str_radix(route, 16).ok()?,
-                command: command.into(),
-                scope: if scope.is_empty() { command } else { scope }.into(),
-                offset: head.offset,
-            })
-        }));
-        next = page.next;
+    /// The scope that the command takes over when it first serves this route.
+    fn first_scope(&self, stored: &StoredRoutes, served: &Served) -> Option<Arc<str>> {
+        let records = || stored.records.iter();
+        let here = records().filter(|record| record.route == self.hash && !served.has(record));
+        if let Some(last) = here.max_by_key(|record| record.offset) {
+            return self.foreign_scope(last);
+        }
+        let mut elsewhere = records().filter(|record| *record.command == *self.command);
+        elsewhere.find_map(|record| self.foreign_scope(record))
     }
-    Ok(records)
+
+    fn foreign_scope(&self, record: &RouteRecord) -> Option<Arc<str>> {
+        (*record.scope != *self.command).then(|| Arc::clone(&record.scope))
+    }
+
+    /// See [`RouteHistory::others`].
+    fn others(&self, stored: &StoredRoutes, served: &Served) -> BTreeSet<Arc<str>> {
+        let is_replaced = |record: &&RouteRecord| {
+            (record.route == self.hash && !served.has(record))
+                || stored.may_replace(&served.set, self.command, &record.command)
+        };
+        let names = stored.records.iter().filter(is_replaced).flat_map(RouteRecord::names);
+        names.filter(|name| **name != *self.command).collect()
+    }
 }
 
 /// True if the key of the call is recorded in the scope of `command`.

@@ -24,6 +24,7 @@ pub(crate) struct Serving {
     pub(super) endpoint: OnceLock<String>,
     pub(super) responders: Responders,
     pub(super) routes: RouteRecords,
+    pub(super) has_edge_layers: bool,
 }
 
 impl Node {

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Weak};
 
 use catga_core::{Context, EncodedCommand, Fault, FaultCode};
+use catga_engine::IdempotencyKey;
 
 use super::SendRecord;
 use super::concurrency::LanePlace;
@@ -50,7 +51,14 @@ pub(super) fn check_key_of_send(
     Err(Fault::invalid(format!("cannot send `{command}`: {why}")))
 }
 
-/// Returns the writes that begin the saga of `send`, or `None` if that saga exists already. `payload` is the send's
+/// The parts of the effect that begins a saga.
+pub(super) struct SagaStart {
+    pub(super) writes: Writes,
+    /// Set if another release may run a call with the send's key in a `Tx`. The engine commits only one of the two.
+    pub(super) key: Option<IdempotencyKey>,
+}
+
+/// Returns what begins the saga of `send`, or `None` if that saga exists already. `payload` is the send's
 /// command in the current schema.
 ///
 /// # Errors
@@ -60,7 +68,7 @@ pub(super) async fn begin_by_send(
     send: &SendRecord,
     schemas: &CommandSchemas,
     payload: &[u8],
-) -> Result<Option<Writes>, Fault> {
+) -> Result<Option<SagaStart>, Fault> {
     let journal = &*commands.node.journal;
     let name = &send.command.name;
     let mut start = RunStart {
@@ -105,11 +113,13 @@ pub(super) async fn begin_by_send(
 
     let mut saga = Instance::begin(commands, id, start);
     let mut writes = saga.take_writes();
-    if let Some(key) = call.and_then(|call| idempotency_key(name, &call)) {
-        writes.append(admit_saga(journal, name, &key).await?);
+    let key = call.and_then(|call| idempotency_key(name, &call));
+    if let Some(key) = &key {
+        writes.append(admit_saga(journal, name, key).await?);
     }
     LanePlace::occupy(send, saga.id.stream(), &mut writes);
-    Ok(Some(writes))
+    let key = if commands.node.peers.is_some() { key } else { None };
+    Ok(Some(SagaStart { writes, key }))
 }
 
 /// The context with which the sender would have called the saga directly with `key`.

@@ -129,6 +129,7 @@ fn golden() -> Vec<PathBuf> {
         "retry-hints",
         "route-health",
         "route-scopes",
+        "route-sets",
         "routes",
         "saga-id-salt",
         "send-options",

@@ -56,6 +56,9 @@ impl<'a> Watch<'a> {
 
     fn note_unknown(&self, path: &Path<'_>) {
         let Some(found) = self.unknown else { return };
+        if self.fields.retired.iter().any(|retired| is_path(path, retired)) {
+            return;
+        }
         let name = if HIDES_KEYS.get() { self.private_path_text(path) } else { path_text(path) };
         found.borrow_mut().push(unknown_field(name));
     }
@@ -84,6 +87,21 @@ impl<'a> Watch<'a> {
 
 pub(super) fn unknown_field(name: String) -> Invalid {
     Invalid::field(name, "is not a field of this message")
+}
+
+/// True if `path` is `names`, such as `lines.note`, which leaves out the items of lists.
+fn is_path(path: &Path<'_>, names: &str) -> bool {
+    match path {
+        Path::Root => names.is_empty(),
+        Path::Map { parent, key } => {
+            let (outer, last) = names.rsplit_once('.').unwrap_or(("", names));
+            !last.is_empty() && key == last && is_path(parent, outer)
+        }
+        Path::Seq { parent, .. }
+        | Path::Some { parent }
+        | Path::NewtypeStruct { parent }
+        | Path::NewtypeVariant { parent } => is_path(parent, names),
+    }
 }
 
 /// The outermost key of `path`.

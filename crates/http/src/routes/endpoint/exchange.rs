@@ -2,7 +2,7 @@
 
 use catga_core::{Answer, Command, Failure, Fault, Query, Replied, Request};
 use catga_host::BoxFuture;
-use catga_runtime::{CallOptions, Node, RecordedCall};
+use catga_runtime::{CallOptions, Node, RecordedCall, RecordedRequest};
 use futures_util::FutureExt;
 
 use crate::request::call_headers::CallHeaders;
@@ -28,6 +28,9 @@ pub(crate) trait Exchange: Send + Sync {
     /// Takes the answer of `saga`, if it has one.
     fn read_answer(&mut self, saga: &RecordedCall) -> Option<Answer<(), Rejected>>;
 
+    /// Takes the answer that an earlier request has got from a handler with a `Tx`.
+    fn read_recorded(&mut self, recorded: &RecordedRequest) -> Answer<(), Rejected>;
+
     fn reply_json(&self) -> Result<Vec<u8>, Fault>;
 
     /// The location of what the command has created.
@@ -46,12 +49,15 @@ type Location<R> = Box<dyn Fn(&R) -> String + Send + Sync>;
 
 type ReadAnswer<R, E> = fn(&RecordedCall) -> Option<Answer<R, E>>;
 
+type ReadRecorded<R, E> = fn(&RecordedRequest) -> Answer<R, E>;
+
 /// The functions of a route that know the type of its message.
 pub(crate) struct Typed<M: Request> {
     draft: fn() -> DraftOf<M>,
     call: for<'a> fn(&'a mut ExchangeOf<'_, M>, &'a Node, &'a mut CallHeaders) -> Calling<'a>,
     saga_input: fn(&RecordedCall) -> Result<M, Fault>,
     saga_answer: ReadAnswer<M::Reply, M::Error>,
+    recorded_answer: ReadRecorded<M::Reply, M::Error>,
     pub(crate) location: Option<Location<M::Reply>>,
     pub(crate) version: Option<fn(&M::Reply) -> u64>,
     pub(crate) is_changed: Option<fn(&M::Error) -> bool>,
@@ -71,6 +77,7 @@ impl<M: Command> Typed<M> {
             call: send::<M>,
             saga_input: RecordedCall::input_of::<M>,
             saga_answer: RecordedCall::answer_of::<M>,
+            recorded_answer: RecordedRequest::answer_of::<M>,
             location: None,
             version: None,
             is_changed: None,
@@ -89,6 +96,7 @@ impl<M: Query> Typed<M> {
             call: ask::<M>,
             saga_input: |_| unreachable!("a query starts no saga"),
             saga_answer: |_| None,
+            recorded_answer: |_| unreachable!("a query has no key"),
             location: None,
             version: None,
             is_changed: None,
@@ -141,6 +149,10 @@ impl<M: Request> Exchange for ExchangeOf<'_, M> {
     fn read_answer(&mut self, saga: &RecordedCall) -> Option<Answer<(), Rejected>> {
         let answer = (self.typed.saga_answer)(saga)?;
         Some(self.keep(answer))
+    }
+
+    fn read_recorded(&mut self, recorded: &RecordedRequest) -> Answer<(), Rejected> {
+        self.keep((self.typed.recorded_answer)(recorded))
     }
 
     fn reply_json(&self) -> Result<Vec<u8>, Fault> {

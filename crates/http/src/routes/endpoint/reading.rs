@@ -25,7 +25,7 @@ impl Endpoint {
         RawPathParams::from_request_parts(parts, &()).await.ok()
     }
 
-    /// Hashes the request from which `command` was read.
+    /// Hashes the request from which `command` was read, or could not be read.
     pub(super) fn hash_request(
         &self,
         command: &dyn Draft,

@@ -153,6 +153,9 @@ impl Audience {
         // Scope idempotency keys to the calling application rather than to the user. An application then cannot reach
         // another caller's keys by naming the same user.
         context.key_owner = Some(Arc::clone(&application_principal));
+        if !self.is_other_shard(caller) {
+            passed_call::read_route(caller, sent, context);
+        }
         let is_trusted = self.callers.get(caller) == Some(&true);
         if !is_trusted {
             context.principal = Some(application_principal);

@@ -40,7 +40,7 @@ pub(super) async fn answer(
     // `after` is the journal position that the caller has last seen. If it dates from before a restore of this journal,
     // ignore it rather than fail the call.
     context.after.take_if(|seen| check_incarnation(journal, *seen).is_err());
-    // Another shard has passed on an HTTP request. The scope of its key is that of this journal.
+    // Another shard or application has passed on an HTTP request. The scope of its key is that of this journal.
     if context.request.route != 0 {
         Box::pin(admit_passed_request(node, message.message.name, &mut context)).await?;
     }

@@ -164,6 +164,8 @@ impl Callee {
             let mut request = request::new(name, version, body, context);
             if link.shard.as_ref().is_some_and(|shard| shard.is_from_shard) {
                 passed_call::write(context, &mut request.headers);
+            } else {
+                passed_call::write_route(context, &mut request.headers);
             }
 
             let repeat = if let Some(report) = report {

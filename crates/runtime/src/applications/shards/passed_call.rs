@@ -3,13 +3,17 @@
 //! An ordinary call between applications has a hash of the key, and no grants. Between shards that is not enough.
 //! Suppose shard 0 passes a client's command on to shard 1, and the client's retry then arrives at shard 1 directly.
 //! Shard 1 recognizes the retry only if both requests have the same key and the same key owner (normally the user).
+//!
+//! Any other application gets only the HTTP route of the call. Its journal has the keys, so it must be the one to notice
+//! that the route has another command now.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_calls::{Headers, header};
-use catga_core::{Context, Fault};
+use catga_core::{Context, Fault, payload_hash};
 use prost::Message;
 
 use super::passed_job;
+use crate::command::admission::PayloadHashes;
 
 /// The value of the header `PASSED`. The fields are a stable format, since shards of different releases exchange them.
 #[derive(Clone, PartialEq, Message)]
@@ -27,6 +31,20 @@ struct PassedCall {
     digest: u64,
 }
 
+impl PassedCall {
+    fn write(&self, headers: &mut Headers) {
+        if *self != Self::default() {
+            headers.set(header::PASSED, BASE64_STANDARD.encode(self.encode_to_vec()));
+        }
+    }
+
+    /// `None` if the header is malformed. A missing one decodes as a call without a key and without grants.
+    fn read(headers: &Headers) -> Option<Self> {
+        let bytes = BASE64_STANDARD.decode(headers.get(header::PASSED).unwrap_or_default()).ok()?;
+        Self::decode(&*bytes).ok()
+    }
+}
+
 /// Adds the key and the grants in `context` to the `headers` of a request to another shard.
 pub(crate) fn write(context: &Context, headers: &mut Headers) {
     let call = PassedCall {
@@ -36,8 +54,26 @@ pub(crate) fn write(context: &Context, headers: &mut Headers) {
         route: context.request.route,
         digest: context.request.digest,
     };
-    if call != PassedCall::default() {
-        headers.set(header::PASSED, BASE64_STANDARD.encode(call.encode_to_vec()));
+    call.write(headers);
+}
+
+/// Adds the HTTP route in `context` to the `headers` of a request to another application.
+pub(crate) fn write_route(context: &Context, headers: &mut Headers) {
+    let route = context.request.route;
+    let digest = context.request.digest;
+    PassedCall { route, digest, ..PassedCall::default() }.write(headers);
+}
+
+/// Copies the HTTP route from the `headers` of a request of the application `caller` into `context`.
+pub(crate) fn read_route(caller: &str, headers: &Headers, context: &mut Context) {
+    let Some(call) = PassedCall::read(headers) else { return };
+    if call.route == 0 || context.key.is_none() {
+        return;
+    }
+    // No caller may name a route of another application, or a digest that has a meaning of its own.
+    context.request.route = payload_hash(&[&call.route.to_le_bytes()[..], caller.as_bytes()].concat());
+    if PayloadHashes::of_digest(call.digest).is_of_request() {
+        context.request.digest = call.digest;
     }
 }
 
@@ -50,9 +86,7 @@ pub(crate) fn read(headers: &Headers, context: &mut Context) -> Result<(), Fault
         return Ok(());
     }
 
-    // A missing header decodes as a call without a key and without grants.
-    let decoded = BASE64_STANDARD.decode(headers.get(header::PASSED).unwrap_or_default());
-    let Some(call) = decoded.ok().and_then(|bytes| PassedCall::decode(&*bytes).ok()) else {
+    let Some(call) = PassedCall::read(headers) else {
         return Err(Fault::invalid(format!("the header `{}` is malformed", header::PASSED)));
     };
 

@@ -129,6 +129,19 @@ impl Admission {
         }
     }
 
+    /// The offset of the effect under `key`, if it has served the HTTP request with this `digest`.
+    pub(crate) async fn find_request(
+        &self,
+        key: &IdempotencyKey,
+        digest: u64,
+    ) -> Result<Option<Offset>, Fault> {
+        let recorded = self.node.journal.recorded(MessageId::default(), Some(key)).await?;
+        let Some((offset, recorded)) = recorded else { return Ok(None) };
+        let secret = self.secrets.for_hashes().await?;
+        let mut forms = PayloadHashes::of_digest(digest).plain_and_keyed(secret);
+        Ok(forms.any(|form| form.digest == recorded).then_some(offset))
+    }
+
     /// Compares a command whose caller has computed the hashes `sent` with the one that is recorded under `id` or `key`.
     /// `digest` is the recorded one.
     pub(super) async fn compare(

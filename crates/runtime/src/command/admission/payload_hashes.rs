@@ -58,6 +58,11 @@ impl PayloadHashes {
         Self { exact: payload_hash(payload), digest: 0 }
     }
 
+    /// The hashes of a command whose payload is not known.
+    pub(crate) const fn of_digest(digest: u64) -> Self {
+        Self { exact: 0, digest }
+    }
+
     /// The hashes with which the call `id` begins a saga. They match those of no other call.
     pub(crate) fn of_saga(id: MessageId) -> Self {
         let exact = xxh3_64_with_seed(&id.sequence.to_le_bytes(), id.session.0);

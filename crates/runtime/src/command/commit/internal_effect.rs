@@ -1,12 +1,13 @@
 //! Commits the effects that the node makes for itself, such as those of subscribers and of the scheduler.
 //!
-//! Such an effect has no caller. So it passes no admission, has no idempotency key, and gets a new id each time.
+//! Such an effect has no caller. So it passes no admission, and gets a new id each time.
 
 use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Offset, Timestamp};
-use catga_engine::{Directive, Effect, InvalidEffect, RecordWrite, Verdict};
+use catga_engine::{Directive, Effect, IdempotencyKey, InvalidEffect, RecordWrite, Verdict};
 
 use super::Committer;
 use super::writes::Writes;
+use crate::command::admission::PayloadHashes;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::{in_doubt, invalid_effect};
 use crate::command::ids::SessionGuard;
@@ -34,10 +35,21 @@ impl Committer {
     ///
     /// A node whose release is too old to read all events commits nothing, not even the record of a failed attempt,
     /// since its job may have missed an event.
-    pub(crate) async fn commit_writes(
+    pub(crate) fn commit_writes(
         &self,
         writes: Writes,
         context: &Context,
+    ) -> impl Future<Output = Result<Option<Offset>, Fault>> {
+        self.commit_writes_with(writes, context, None)
+    }
+
+    /// As [`commit_writes`](Self::commit_writes). If the writes begin a saga with the idempotency key `saga_key`, they
+    /// also fail if another effect has that key.
+    pub(crate) async fn commit_writes_with(
+        &self,
+        writes: Writes,
+        context: &Context,
+        saga_key: Option<&IdempotencyKey>,
     ) -> Result<Option<Offset>, Fault> {
         if self.releases.may_be_outdated() {
             Box::pin(self.releases.confirm_release()).await?;
@@ -54,10 +66,10 @@ impl Committer {
             directive: None,
             cause: None,
         };
-        let (id, verdict) = self.commit_internal(effect).await;
+        let (id, verdict) = self.commit_with_key(effect, saga_key).await;
         match verdict? {
             Verdict::Counted { offset } | Verdict::Duplicate { of: offset } => Ok(Some(offset)),
-            Verdict::Conflict { .. } => Ok(None),
+            Verdict::Conflict { .. } | Verdict::Invalid(InvalidEffect::PayloadMismatch) => Ok(None),
             Verdict::Invalid(rejection) => Err(invalid_effect(id, None, rejection)),
         }
     }
@@ -66,9 +78,17 @@ impl Committer {
     ///
     /// The effect does not count against `limits.in_flight`, since each subscriber and each running job has at most one
     /// effect in flight. After a fault the effect may still be recorded, unless the fault says `NotExecuted`.
-    pub(crate) async fn commit_internal(
+    pub(crate) fn commit_internal(
         &self,
         internal: InternalEffect<'_>,
+    ) -> impl Future<Output = (MessageId, Result<Verdict, Fault>)> {
+        self.commit_with_key(internal, None)
+    }
+
+    async fn commit_with_key(
+        &self,
+        internal: InternalEffect<'_>,
+        saga_key: Option<&IdempotencyKey>,
     ) -> (MessageId, Result<Verdict, Fault>) {
         if let Err(fault) = self.ids.check_session() {
             return (MessageId::default(), Err(fault));
@@ -78,7 +98,13 @@ impl Committer {
         // never retried under that id, and the session's limited room for kept ids is needed for commands.
         let session_guard = self.ids.take(None);
         let id = session_guard.id;
-        let effect = self.internal_effect(internal, &session_guard);
+        let mut effect = self.internal_effect(internal, &session_guard);
+        if let Some(key) = saga_key {
+            let hashes = PayloadHashes::of_saga(id);
+            effect.key = Some(key.clone());
+            effect.payload_hash = hashes.exact;
+            effect.digest = hashes.digest;
+        }
 
         let until = self.node.host.now().saturating_add(self.node.limits.deadline);
         let verdict =

@@ -68,6 +68,7 @@ pub(crate) struct Assembly {
     /// The settings from the node's configuration; `None` without a configuration.
     pub(crate) settings: Option<Arc<Settings>>,
     pub(crate) has_layers: bool,
+    pub(crate) has_edge_layers: bool,
     /// The names that subscribers and bridges have claimed, including the past names of renamed subscribers.
     pub(super) subscriber_names: HashSet<&'static str>,
     /// The subscribers of recorded events, and the bridges.

@@ -95,6 +95,7 @@ impl Assembly {
                 endpoint: OnceLock::new(),
                 responders: Responders::default(),
                 routes: RouteRecords::default(),
+                has_edge_layers: self.has_edge_layers,
                 signals: Mutex::default(),
             },
             tasks: Mutex::new(tasks),

@@ -10,7 +10,8 @@
 
 use std::pin::pin;
 
-use catga_core::{Context, Fault};
+use catga_core::{Context, Fault, Offset};
+use catga_engine::IdempotencyKey;
 
 use super::handler::Handled;
 use super::report::{AttemptReport, streak_subjects};
@@ -111,7 +112,7 @@ impl DueSend<'_> {
             }
         };
         // The outer error is an interruption, such as a timeout. The inner one comes from the handler.
-        let Handled { rejection, uncommitted, ending } =
+        let Handled { rejection, uncommitted, ending, saga_key } =
             attempted.map_err(|why| self.interruption_error(why))??;
 
         // The handler has answered, so reset the supervisor's counts of failures in a row. Do that before the commit,
@@ -121,7 +122,7 @@ impl DueSend<'_> {
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not make the handler run again.
-            let commit = || Box::pin(self.commit_success(writes.clone(), &ending));
+            let commit = || Box::pin(self.commit_success(writes.clone(), &ending, saga_key.as_ref()));
             let committed = scheduler.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| JobError::transient(changed_meanwhile()))?;
         }
@@ -144,24 +145,20 @@ impl DueSend<'_> {
 
     /// Commits the `writes` that remove the send, together with its `ending`. Returns `None` after a conflict that
     /// cannot be resolved.
-    async fn commit_success(&self, writes: Writes, ending: &Writes) -> Result<Option<()>, Fault> {
+    async fn commit_success(&self, writes: Writes, ending: &Writes, saga_key: Option<&IdempotencyKey>) -> Result<Option<()>, Fault> {
         let commands = &self.scheduler.commands;
         let attempted = &self.send.record;
-        let commit = |mut writes: Writes| {
-            writes.append(ending.clone());
-            commands.committer.commit_writes(writes, &self.context)
-        };
-        if commit(writes).await?.is_some() {
+        if self.commit(writes, ending, saga_key).await?.is_some() {
             return Ok(Some(()));
         }
 
         // The commit had a conflict. If the send has a saga key, another send or a call may just have begun the saga
         // with that key. Call the handler again: it now finds that saga, and returns writes that only remove the send.
         if attempted.key.is_some()
-            && let Ok(Handled { uncommitted: Some(writes), .. }) =
+            && let Ok(Handled { uncommitted: Some(writes), saga_key, .. }) =
                 Box::pin(self.call_handler()).await
         {
-            return Ok(commit(writes).await?.map(drop));
+            return Ok(self.commit(writes, ending, saga_key.as_ref()).await?.map(drop));
         }
 
         // The conflict may also come from an operator's retry that rewrote the record just as the attempt began. A
@@ -176,6 +173,16 @@ impl DueSend<'_> {
         if !is_same_send || !has_run_here {
             return Ok(None);
         }
-        Ok(commit(current.removal()).await?.map(drop))
+        Ok(self.commit(current.removal(), ending, None).await?.map(drop))
+    }
+
+    fn commit(
+        &self,
+        mut writes: Writes,
+        ending: &Writes,
+        saga_key: Option<&IdempotencyKey>,
+    ) -> impl Future<Output = Result<Option<Offset>, Fault>> {
+        writes.append(ending.clone());
+        self.scheduler.commands.committer.commit_writes_with(writes, &self.context, saga_key)
     }
 }

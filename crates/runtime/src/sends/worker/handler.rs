@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use catga_core::saga::StepResult;
 use catga_core::{Failure, Fault, FaultCode};
+use catga_engine::IdempotencyKey;
 use parking_lot::Mutex;
 
 use super::due_send::DueSend;
@@ -41,6 +42,8 @@ pub(super) struct Handled {
     pub(super) uncommitted: Option<Writes>,
     /// The [ending](super::ending), which must be committed with `uncommitted`.
     pub(super) ending: Writes,
+    /// The idempotency key of the saga that `uncommitted` begins, if its effect must have that key.
+    pub(super) saga_key: Option<IdempotencyKey>,
 }
 
 impl DueSend<'_> {
@@ -63,6 +66,7 @@ impl DueSend<'_> {
         }
 
         let uncommitted;
+        let mut saga_key = None;
         let answer = match (&record.job, &entry.handler) {
             (Some(job), _) => {
                 let command =
@@ -99,7 +103,10 @@ impl DueSend<'_> {
                 let mut writes = removal.clone();
                 let begin = begin_by_send(commands, record, &entry.schemas, &payload);
                 match Box::pin(begin).await.map_err(error_of_saga_start)? {
-                    Some(saga_start) => writes.append(saga_start),
+                    Some(start) => {
+                        writes.append(start.writes);
+                        saga_key = start.key;
+                    }
                     None => self.accept_existing_saga()?,
                 }
                 uncommitted = Some(writes);
@@ -115,7 +122,7 @@ impl DueSend<'_> {
                 && self.records_failure(Duration::ZERO).await.map_err(JobError::transient)?;
             ending = self.ending_by_answer(answer.as_ref(), entry.schemas.version, records_failure);
         }
-        Ok(Handled { rejection, uncommitted, ending })
+        Ok(Handled { rejection, uncommitted, ending, saga_key })
     }
 
     /// Runs a handler that takes a `Tx`. Its own effect removes the send, and has the [ending](super::ending).

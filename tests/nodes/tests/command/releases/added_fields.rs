@@ -54,7 +54,7 @@ macro_rules! release {
                 ticket: u32,
             }
 
-            struct Workshop;
+            pub(super) struct Workshop;
 
             #[service]
             impl Workshop {
@@ -235,7 +235,7 @@ async fn a_retry_after_a_rollback_is_never_told_that_it_has_not_run() {
 }
 
 #[tokio::test]
-async fn an_invalid_retry_is_not_told_that_it_has_not_run() {
+async fn a_retry_that_the_release_cannot_read_gets_its_answer_unless_a_layer_may_deny_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let requests = [
         ("/bikes/7", r#"{"note":"urgent"}"#),
@@ -249,12 +249,105 @@ async fn an_invalid_retry_is_not_told_that_it_has_not_run() {
 
     let node = start(dir.path(), first::builder()).await;
     for (path, body) in requests {
-        assert_eq!(first::post_json(&node, path, "used", body).await, "invalid-message unknown");
-        assert_eq!(
-            first::post_json(&node, path, "new", body).await,
-            "invalid-message not-executed"
-        );
+        assert_eq!(first::post_json(&node, path, "used", body).await, "optional");
+        let other = body.replace("urgent", "later");
+        assert_eq!(first::post_json(&node, path, "used", &other).await, "invalid-message unknown");
+        let unused = first::post_json(&node, path, "new", body).await;
+        assert_eq!(unused, "invalid-message not-executed");
     }
+    node.shutdown().await;
+
+    let builder = Catga::builder().edge(catga_core::Identity).service(|_| first::Workshop);
+    let data = DataDir::new(dir.path()).segment_bytes(4096);
+    let node = builder.name("bank").data_dir(data).start().await.expect("it starts");
+    for (path, body) in requests {
+        assert_eq!(first::post_json(&node, path, "used", body).await, "invalid-message unknown");
+    }
+}
+
+/// `Book` in the release after `optional`.
+#[derive(Command, Serialize, Deserialize, ToSchema)]
+#[command(name = "repair.book", reply = String, retired = ["note", "parts.colour"])]
+struct PlainBook {
+    bike: u32,
+    #[serde(default)]
+    parts: Vec<first::Part>,
+}
+
+struct PlainWorkshop;
+
+#[service]
+impl PlainWorkshop {
+    async fn book(&self, _cmd: PlainBook, _tx: &mut Tx) -> Answer<String> {
+        Ok("plain".to_owned())
+    }
+}
+
+#[tokio::test]
+async fn a_route_drops_the_retired_fields_of_its_command_and_no_others() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let body = r#"{"note":"urgent","parts":[{"number":1,"colour":"red"}]}"#;
+    let node = start(dir.path(), optional::builder()).await;
+    assert_eq!(optional::post_json(&node, "/bikes/7", "used", body).await, "optional");
+    node.shutdown().await;
+
+    let node = start(dir.path(), Catga::builder().service(|_| PlainWorkshop)).await;
+    for (key, body, expected) in [
+        ("used", body, "optional"),
+        ("new", body, "plain"),
+        ("new", body, "plain"),
+        ("other", r#"{"colour":"red"}"#, "invalid-message not-executed"),
+        ("other", r#"{"parts":[{"number":1,"note":""}]}"#, "invalid-message not-executed"),
+    ] {
+        let routes = Routes::new("Workshop").route("/bikes/{bike}", post::<PlainBook>());
+        assert_eq!(request(routes, &node, "/bikes/7", key, body).await, expected, "{key} {body}");
+    }
+}
+
+macro_rules! closed_workshop {
+    ($release:ident, $($variant:tt)*) => {
+        mod $release {
+            use super::*;
+
+            #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
+            #[error("not today")]
+            pub(super) enum Refused { $($variant)* }
+
+            #[derive(Command, Serialize, Deserialize, ToSchema)]
+            #[command(name = "repair.visit", error = Refused)]
+            struct Visit {}
+
+            struct Door(fn() -> Answer<(), Refused>);
+
+            #[service]
+            impl Door {
+                async fn visit(&self, _cmd: Visit, _tx: &mut Tx) -> Answer<(), Refused> {
+                    (self.0)()
+                }
+            }
+
+            pub(super) async fn visit(dir: &Path, answer: fn() -> Answer<(), Refused>) -> String {
+                let node = start(dir, Catga::builder().service(move |_| Door(answer))).await;
+                let routes = Routes::new("Workshop").route("/visits", post::<Visit>());
+                let answer = request(routes, &node, "/visits", "used", "{}").await;
+                node.shutdown().await;
+                answer
+            }
+        }
+    };
+}
+
+closed_workshop!(shut, Shut);
+closed_workshop!(closed, #[serde(alias = "Shut")] Closed);
+closed_workshop!(locked, #[rejection(code = "shut")] Locked);
+
+#[tokio::test]
+async fn a_recorded_rejection_has_the_code_that_the_release_gives_to_its_variant() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let first = shut::visit(dir.path(), || Err(Failure::Domain(shut::Refused::Shut))).await;
+    assert_eq!(first, "shut not-executed");
+    assert_eq!(closed::visit(dir.path(), || Ok(())).await, "closed not-executed");
+    assert_eq!(locked::visit(dir.path(), || Ok(())).await, "shut not-executed");
 }
 
 #[test]

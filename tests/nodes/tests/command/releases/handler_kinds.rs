@@ -140,6 +140,47 @@ fn calls_at_one_moment_run_as_a_transaction_or_as_a_saga_and_never_as_both() {
     }
 }
 
+/// Sends `Pay` with this key.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "order")]
+struct Order(String);
+
+struct Orders;
+
+#[service]
+impl Orders {
+    async fn order(&self, Order(key): Order, tx: &mut Tx) -> Answer<()> {
+        tx.send(Pay(0)).key(key);
+        Ok(())
+    }
+}
+
+#[test]
+fn a_send_and_a_call_with_one_key_never_run_as_a_saga_and_as_a_transaction() {
+    run(1, async |host| {
+        let cluster = TestCluster::on_server(&host, 1, 3);
+        // The first node leads, and only the leader runs sends.
+        let new = cluster.start(0, release(true).service(|_| Orders)).await;
+        let old = cluster.start(1, release(false)).await;
+        let mut were_transactions = Vec::new();
+        for delay in 0..60 {
+            let key = format!("order-{delay}");
+            let call = async {
+                tokio::time::sleep(ms(delay)).await;
+                old.send(Pay(0)).key(key.clone()).await.is_ok()
+            };
+            let (ordered, was_transaction) = tokio::join!(async { new.send(Order(key.clone())).await }, call);
+            ordered.expect("it is sent");
+            tokio::time::sleep(ms(200)).await;
+            let was_saga = new.send(Pay(0)).key(key.clone()).await.is_ok();
+            assert_ne!(was_transaction, was_saga, "{key}");
+            were_transactions.push(was_transaction);
+        }
+        // The delays have crossed the moment at which the saga begins.
+        assert!(were_transactions.contains(&true) && were_transactions.contains(&false));
+    });
+}
+
 async fn start(dir: &Path, builder: Builder) -> Node {
     let data = DataDir::new(dir).segment_bytes(4096);
     builder.name("bank").data_dir(data).start().await.expect("it starts")

@@ -4,8 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::applications::{Export, Import, MemoryCalls};
 use catga::axum::body::Body;
-use catga::axum::http::Request;
+use catga::axum::extract::State;
+use catga::axum::http::{HeaderMap, Request};
+use catga::axum::{Router, routing};
 use catga::http::{Route, Routes, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
@@ -63,9 +66,16 @@ async fn status_at<M>(node: &Node, path: &'static str, route: Route<M>, key: &st
 where
     M: Command<Reply = ()> + ToSchema,
 {
-    let router = Routes::new("Bank").route(path, route).into_router(node.clone());
+    status_of(&router(node, Routes::new("Bank").route(path, route)), path, key).await
+}
+
+fn router(node: &Node, routes: Routes) -> Router {
+    routes.into_router(node.clone()).expect("it is valid")
+}
+
+async fn status_of(router: &Router, path: &str, key: &str) -> u16 {
     let request = Request::post(path).header("Idempotency-Key", key).body(Body::empty());
-    let response = router.expect("it is valid").oneshot(request.expect("a request")).await;
+    let response = router.clone().oneshot(request.expect("a request")).await;
     response.expect("a response").status().as_u16()
 }
 
@@ -122,6 +132,131 @@ async fn a_retry_does_not_run_again_when_the_path_is_renamed_after_its_command()
         assert_eq!(node.position(), before);
         node.shutdown().await;
     }
+}
+
+/// `GOLDEN_ROUTE_SETS=DIR` writes the directory.
+#[tokio::test]
+async fn a_retry_does_not_run_again_when_its_path_and_its_command_change_together() {
+    let written = tempfile::tempdir().expect("a directory");
+    let path = std::env::var_os("GOLDEN_ROUTE_SETS").map_or(written.path().to_owned(), Into::into);
+    let node = start(&path, Catga::builder().service(|_| Older)).await;
+    assert_eq!(status(&node, post::<Pay>(), "old").await, 204);
+    node.shutdown().await;
+
+    for written in [path, Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/route-sets")] {
+        let dir = tempfile::tempdir().expect("a directory");
+        copy_dir(&written, dir.path());
+        let node = start(dir.path(), Catga::builder().service(|_| Newer)).await;
+        for (key, expected) in [("old", 409), ("new", 204), ("new", 204)] {
+            assert_eq!(status_at(&node, "/settle", post::<Settle>(), key).await, expected, "{key}");
+        }
+        node.shutdown().await;
+
+        let node = start(dir.path(), Catga::builder().service(|_| Older)).await;
+        for (key, expected) in [("old", 204), ("new", 409)] {
+            assert_eq!(status(&node, post::<Pay>(), key).await, expected, "{key}");
+        }
+        node.shutdown().await;
+    }
+}
+
+#[test]
+fn a_running_node_learns_of_the_command_that_replaces_its_own() {
+    catga_testkit::run(1, async |host| {
+        let cluster = TestCluster::on_server(&host, 1, 3);
+        let older = cluster.start(0, Catga::builder().service(|_| Older)).await;
+        assert_eq!(status(&older, post::<Pay>(), "old").await, 204);
+
+        let newer = cluster.start(1, Catga::builder().service(|_| Newest)).await;
+        assert_eq!(status_at(&newer, "/settle", post::<Settle>(), "new").await, 204);
+        assert_eq!(status(&older, post::<Pay>(), "later").await, 204);
+        assert_eq!(status(&older, post::<Pay>(), "new").await, 409);
+    });
+}
+
+#[tokio::test]
+async fn a_removed_route_keeps_its_keys_apart_from_those_of_a_route_that_was_served_beside_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(dir.path(), Catga::builder().service(|_| Older).service(|_| Newest)).await;
+    let both = Routes::new("Bank").route("/pay", post::<Pay>()).route("/settle", post::<Settle>());
+    assert_eq!(status_of(&router(&node, both), "/pay", "order-1").await, 204);
+    node.shutdown().await;
+
+    let node = start(dir.path(), Catga::builder().service(|_| Newest)).await;
+    assert_eq!(status_at(&node, "/settle", post::<Settle>(), "order-1").await, 204);
+}
+
+#[tokio::test]
+async fn two_programs_on_one_journal_share_no_keys() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start(dir.path(), Catga::builder().service(|_| Older)).await;
+    assert_eq!(status(&node, post::<Pay>(), "order-1").await, 204);
+    node.shutdown().await;
+
+    let node = start(dir.path(), Catga::builder().service(|_| Newest)).await;
+    let other = router(&node, Routes::new("Clearing").route("/settle", post::<Settle>()));
+    assert_eq!(status_of(&other, "/settle", "order-1").await, 204);
+}
+
+#[tokio::test]
+async fn an_axum_handler_does_not_get_the_retry_of_the_route_that_it_replaces() {
+    async fn by_hand(State(node): State<Node>, headers: HeaderMap) {
+        let key = headers["Idempotency-Key"].to_str().expect("a text").to_owned();
+        node.send(Settle {}).key(key).await.expect("it runs");
+    }
+
+    for is_saga in [false, true] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let release = || {
+            let builder = Catga::builder();
+            if is_saga { builder.service(|_| Newer) } else { builder.service(|_| Newest) }
+        };
+        let of_ann = |routes: Routes| routes.principal(|_headers| Some("ann".to_owned()));
+        let node = start(dir.path(), release()).await;
+        let routes = Routes::new("Bank").route("/settle", post::<Settle>());
+        assert_eq!(status_of(&router(&node, of_ann(routes)), "/settle", "old").await, 204);
+        node.shutdown().await;
+
+        let node = start(dir.path(), release()).await;
+        let routes = || Routes::new("Bank").merge(Router::new().route("/settle", routing::post(by_hand)));
+        let nested = Router::new().nest_service("/v1", router(&node, of_ann(routes())));
+        for (key, expected) in [("old", 409), ("new", 200), ("new", 200)] {
+            assert_eq!(status_of(&nested, "/v1/settle", key).await, expected, "{key}");
+        }
+        let of_bob = routes().principal(|_headers| Some("bob".to_owned()));
+        assert_eq!(status_of(&router(&node, of_bob), "/settle", "old").await, 200);
+        node.shutdown().await;
+    }
+}
+
+contract! { Payments: Pay, Settle }
+
+#[test]
+fn a_retry_does_not_run_again_as_another_imported_command() {
+    catga_testkit::run(1, async |host| {
+        let calls = MemoryCalls::new();
+        let export = Export::new().contract::<Payments>().caller("desk").over(calls.of("bank"));
+        let bank = Catga::builder().service(|_| Older).service(|_| Newest).export(export);
+        let _bank = bank.host(host.clone()).start().await.expect("it starts");
+        let start_desk = async || {
+            let import = Import::new("bank", calls.of("desk")).contract::<Payments>();
+            let desk = Catga::builder().import(import).host(host.clone()).data_dir("/desk");
+            desk.start().await.expect("it starts")
+        };
+
+        let desk = start_desk().await;
+        assert_eq!(status(&desk, post::<Pay>(), "old").await, 204);
+        desk.shutdown().await;
+        let desk = start_desk().await;
+        for (key, expected) in [("old", 409), ("new", 204), ("new", 204)] {
+            assert_eq!(status(&desk, post::<Settle>(), key).await, expected, "{key}");
+        }
+        desk.shutdown().await;
+        let desk = start_desk().await;
+        for (key, expected) in [("old", 204), ("new", 409)] {
+            assert_eq!(status(&desk, post::<Pay>(), key).await, expected, "{key}");
+        }
+    });
 }
 
 #[test]
