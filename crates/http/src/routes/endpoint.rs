@@ -252,12 +252,14 @@ impl Endpoint {
         let mut sent =
             keys.and_then(|_| self.hash_request(exchange.draft(), parts, path.as_ref(), &body));
         if let Err(error) = read {
-            return Box::pin(self.answer_invalid(error, sent, &mut *exchange, parts, headers)).await;
+            return Box::pin(self.answer_invalid(error, sent, &mut *exchange, parts, headers))
+                .await;
         }
         headers.set_key_retention(self.key_retention);
         if let Some(keys) = keys {
             if self.fields.has_retired(&body) {
-                sent = Box::pin(if_recorded(keys, sent, headers)).await.map_err(CallError::Fault)?;
+                sent =
+                    Box::pin(if_recorded(keys, sent, headers)).await.map_err(CallError::Fault)?;
             }
             keys.admit(headers.context_mut(), sent).await.map_err(CallError::Fault)?;
         }

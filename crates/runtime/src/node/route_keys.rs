@@ -126,9 +126,9 @@ impl Served {
     }
 
     fn has(&self, record: &RouteRecord) -> bool {
-        self.routes.iter().any(|(route, command)| {
-            *route == record.route && **command == *record.command
-        })
+        self.routes
+            .iter()
+            .any(|(route, command)| *route == record.route && **command == *record.command)
     }
 
     /// True if `stored` needs the set. A node without routers, which only gets passed requests, has none.
@@ -250,7 +250,8 @@ impl Route {
         let journal = &*node.context.journal;
         let served = node.serving.routes.served.lock().clone();
         let copy = node.serving.routes.stored(journal).await?;
-        let is_recorded = copy.of(self.hash, self.command).is_some() && !served.is_missing_in(&copy);
+        let is_recorded =
+            copy.of(self.hash, self.command).is_some() && !served.is_missing_in(&copy);
         // A `Journal` without a time could not read the records back.
         let stored = if is_recorded || journal.time_ms().is_none() {
             Arc::clone(&copy)

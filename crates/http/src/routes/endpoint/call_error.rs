@@ -25,7 +25,11 @@ pub(super) enum CallError {
 
 impl CallError {
     /// The error for the `failure` that `exchange` holds.
-    pub(super) fn of_failure(failure: Failure<Rejected>, exchange: &dyn Exchange, headers: &CallHeaders) -> Self {
+    pub(super) fn of_failure(
+        failure: Failure<Rejected>,
+        exchange: &dyn Exchange,
+        headers: &CallHeaders,
+    ) -> Self {
         match failure {
             Failure::Domain(error) if headers.is_conditional && exchange.is_changed() => {
                 PreconditionFailed(error.text).into()
@@ -55,4 +59,3 @@ impl From<PreconditionFailed> for CallError {
         Self::Precondition(failed)
     }
 }
-

@@ -68,7 +68,8 @@ impl Endpoint {
         let failed = |fault| CallError::Fault(self.after_handler(fault));
         let context = headers.context();
         let key = context.key.as_deref().unwrap_or_default();
-        let saga = self.observer.node.recorded_call(self.name, key, context).await.map_err(failed)?;
+        let saga =
+            self.observer.node.recorded_call(self.name, key, context).await.map_err(failed)?;
         let Some(answer) = exchange.read_answer(&saga) else {
             let token = self.is_guest(headers).then(|| saga.token());
             return accepted(path, key, token, parts).map_err(failed);

@@ -71,7 +71,8 @@ pub(crate) fn read_route(caller: &str, headers: &Headers, context: &mut Context)
         return;
     }
     // No caller may name a route of another application, or a digest that has a meaning of its own.
-    context.request.route = payload_hash(&[&call.route.to_le_bytes()[..], caller.as_bytes()].concat());
+    context.request.route =
+        payload_hash(&[&call.route.to_le_bytes()[..], caller.as_bytes()].concat());
     if PayloadHashes::of_digest(call.digest).is_of_request() {
         context.request.digest = call.digest;
     }

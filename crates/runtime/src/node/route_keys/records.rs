@@ -78,7 +78,8 @@ impl StoredRoutes {
     /// True if `command`, which a node serves in `own`, may stand in for `other`. That is so if another release of the
     /// program has served `other`, and no release has served both.
     pub(super) fn may_replace(&self, own: &ServedSet, command: &str, other: &str) -> bool {
-        let with_other = || self.sets.iter().chain([own]).filter(|set| set.commands.contains(other));
+        let with_other =
+            || self.sets.iter().chain([own]).filter(|set| set.commands.contains(other));
         own.commands.contains(command)
             && with_other().any(|set| set.is_of_same_program(own))
             && !with_other().any(|set| set.commands.contains(command))

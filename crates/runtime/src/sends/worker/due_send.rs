@@ -122,7 +122,8 @@ impl DueSend<'_> {
         }
         if let Some(writes) = uncommitted {
             // Only the commit is retried, so that a full disk does not make the handler run again.
-            let commit = || Box::pin(self.commit_success(writes.clone(), &ending, saga_key.as_ref()));
+            let commit =
+                || Box::pin(self.commit_success(writes.clone(), &ending, saga_key.as_ref()));
             let committed = scheduler.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| JobError::transient(changed_meanwhile()))?;
         }
@@ -145,7 +146,12 @@ impl DueSend<'_> {
 
     /// Commits the `writes` that remove the send, together with its `ending`. Returns `None` after a conflict that
     /// cannot be resolved.
-    async fn commit_success(&self, writes: Writes, ending: &Writes, saga_key: Option<&IdempotencyKey>) -> Result<Option<()>, Fault> {
+    async fn commit_success(
+        &self,
+        writes: Writes,
+        ending: &Writes,
+        saga_key: Option<&IdempotencyKey>,
+    ) -> Result<Option<()>, Fault> {
         let commands = &self.scheduler.commands;
         let attempted = &self.send.record;
         if self.commit(writes, ending, saga_key).await?.is_some() {

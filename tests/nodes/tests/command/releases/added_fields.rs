@@ -338,8 +338,16 @@ macro_rules! closed_workshop {
 }
 
 closed_workshop!(shut, Shut);
-closed_workshop!(closed, #[serde(alias = "Shut")] Closed);
-closed_workshop!(locked, #[rejection(code = "shut")] Locked);
+closed_workshop!(
+    closed,
+    #[serde(alias = "Shut")]
+    Closed
+);
+closed_workshop!(
+    locked,
+    #[rejection(code = "shut")]
+    Locked
+);
 
 #[tokio::test]
 async fn a_recorded_rejection_has_the_code_that_the_release_gives_to_its_variant() {

@@ -169,7 +169,8 @@ fn a_send_and_a_call_with_one_key_never_run_as_a_saga_and_as_a_transaction() {
                 tokio::time::sleep(ms(delay)).await;
                 old.send(Pay(0)).key(key.clone()).await.is_ok()
             };
-            let (ordered, was_transaction) = tokio::join!(async { new.send(Order(key.clone())).await }, call);
+            let (ordered, was_transaction) =
+                tokio::join!(async { new.send(Order(key.clone())).await }, call);
             ordered.expect("it is sent");
             tokio::time::sleep(ms(200)).await;
             let was_saga = new.send(Pay(0)).key(key.clone()).await.is_ok();

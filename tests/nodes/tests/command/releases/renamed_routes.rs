@@ -218,7 +218,8 @@ async fn an_axum_handler_does_not_get_the_retry_of_the_route_that_it_replaces() 
         node.shutdown().await;
 
         let node = start(dir.path(), release()).await;
-        let routes = || Routes::new("Bank").merge(Router::new().route("/settle", routing::post(by_hand)));
+        let routes =
+            || Routes::new("Bank").merge(Router::new().route("/settle", routing::post(by_hand)));
         let nested = Router::new().nest_service("/v1", router(&node, of_ann(routes())));
         for (key, expected) in [("old", 409), ("new", 200), ("new", 200)] {
             assert_eq!(status_of(&nested, "/v1/settle", key).await, expected, "{key}");
