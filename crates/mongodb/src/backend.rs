@@ -14,7 +14,7 @@ use crate::server::Server;
 /// The journal is in the collections `catga_APP.*`, and needs MongoDB 5.0 or later. Compression and `mongos` are not
 /// supported. The tests run on 8.3, and not on Atlas.
 ///
-/// - A user needs `readWrite`, and `clusterMonitor` to check the durability.
+/// - A user needs `readWrite`. Without `clusterMonitor`, a node cannot check the durability, and does not serve.
 /// - A failover loses no command. But commands wait or fail for `electionTimeoutMillis` (10 s), and about three times
 ///   as long if the primary hangs. Lower that setting, or let clients retry with the same key.
 /// - An arbiter stores nothing, so a set with an arbiter stops writing when it loses another member.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
+use catga_journal::{Guarantees, Survives};
 use futures_util::StreamExt;
 
 use crate::format::record::{Point, Record, RecordError};
@@ -60,6 +61,7 @@ impl From<StoreError> for AttachError {
 impl AttachAttempt {
     pub(crate) async fn run(self) -> Result<AttachedTape, AttachError> {
         let ends = self.shared.tape().ends().await?;
+        Box::pin(self.check_durability()).await?;
         let end = self.window.end();
         if ends.first > end.place + 1 {
             return Err(AttachError::Cut);
@@ -78,6 +80,26 @@ impl AttachAttempt {
             None => (self.compare(ends).await?, None),
         };
         Ok(AttachedTape { records, end: ends.last, reloaded })
+    }
+
+    /// Fails if a record would survive less than is required. After a restart or a failover, the server may have other
+    /// settings than at the start of the node.
+    async fn check_durability(&self) -> Result<(), AttachError> {
+        let required = self.shared.survives_min.get().copied().unwrap_or(Survives::Nothing);
+        if required == Survives::Nothing {
+            return Ok(());
+        }
+        let store = &self.shared.store;
+        let tape = store.open(self.shared.genesis().incarnation).await?;
+        let Guarantees { survives, remedy, .. } = tape.properties().guarantees;
+        if survives >= required {
+            return Ok(());
+        }
+        let remedy = if remedy.is_empty() { "give the journal three replicas" } else { remedy };
+        Err(AttachError::Store(format!(
+            "{store} may now lose acknowledged commands: they survive `{survives}`, and `{required}` is required; \
+             {remedy}. The node then continues by itself"
+        )))
     }
 
     /// Verifies the end of the window by a later writer's running hash, when no record can be compared directly.

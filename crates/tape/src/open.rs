@@ -4,20 +4,20 @@
 //! 2. It reads the genesis record from the pointer, since a cut may remove it from the tape.
 //! 3. If there is no pointer, it sets one that is marked incomplete. Any node then creates the tape and completes the
 //!    pointer. So concurrent starts leave one tape, and a tape that is missing later is known to be lost. A node
-//!    creates no journal if its directory or a peer has one, nor without the permission of its founding gate.
+//!    creates no journal if its directory or a peer has one, nor without a name or the permission of its founding gate.
 //! 4. It verifies its checkpoint's bookmark. A bookmark is durable before its checkpoint begins.
 //! 5. It verifies its applied point. That place is synced before a view is. If the store may lose records in a
 //!    failover, it is also synced before each write of a cursor or a table.
 //! 6. It applies the rest of the tape.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga_core::Fault;
 use catga_engine::MAX_ENTRY_BYTES;
 use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::failpoints::Failpoint;
-use catga_journal::{Journal, Replica};
+use catga_journal::{Journal, Replica, Survives};
 use futures_util::future::{join_all, maybe_done};
 
 use crate::format::genesis::{Genesis, PointerValue};
@@ -60,6 +60,9 @@ pub struct TapeNode {
     pub checkpoint_keeper: Option<CheckpointKeeper>,
     /// How often the node has begun to read the tape: at its start, and after each failure of the store.
     pub attachments: Arc<catga_journal::Watermark>,
+    /// Once this is set, the node reads the settings of the store at each attachment, and waits while a record would
+    /// survive less.
+    pub survives_min: Arc<OnceLock<Survives>>,
 }
 
 /// Opens the journal of an application in `store`, or creates it, and returns once this node has
@@ -134,6 +137,7 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
         dir,
         checkpoint_keeper,
         attachments: Arc::clone(&shared.attachments),
+        survives_min: Arc::clone(&shared.survives_min),
     })
 }
 
@@ -259,6 +263,13 @@ async fn find_genesis(
                      server; if it has lost its data, bring that back or restore a backup. If you have recreated \
                      the database on purpose, stop that node first",
                     other.name
+                )));
+            }
+            (None, None, None) if setup.options.is_unnamed => {
+                return Err(faults::unavailable(format!(
+                    "{store} has no journal, and a new one needs a name, since programs without one would share \
+                     it: set Catga__App, or call `.app(…)`. If this program has had a journal, check the address \
+                     of the server instead"
                 )));
             }
             (None, None, None) => {

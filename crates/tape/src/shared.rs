@@ -7,7 +7,7 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::Host;
 use catga_journal::failpoints::Failpoint;
-use catga_journal::{Leadership, Role, Watermark};
+use catga_journal::{Leadership, Role, Survives, Watermark};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, Semaphore, mpsc};
 
@@ -46,6 +46,8 @@ pub(crate) struct TapeShared {
     pub(crate) applied: Watermark,
     /// How often the node has begun to read the tape.
     pub(crate) attachments: Arc<Watermark>,
+    /// See [`TapeNode::survives_min`](crate::TapeNode::survives_min).
+    pub(crate) survives_min: Arc<OnceLock<Survives>>,
     /// The last place that a restart from the newest durable checkpoint does not read; 0 without a checkpoint.
     pub(crate) checkpointed: AtomicU64,
     /// A checkpoint is due while `checkpointed` is below this place, even without new entries.
@@ -170,6 +172,7 @@ impl TapeShared {
             applied_bytes: AtomicU64::new(0),
             applied: Watermark::default(),
             attachments: Arc::default(),
+            survives_min: Arc::default(),
             checkpointed: AtomicU64::new(0),
             checkpoint_due: AtomicU64::new(0),
             backed_up: AtomicU64::new(0),

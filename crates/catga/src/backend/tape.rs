@@ -137,7 +137,8 @@ impl Servers {
     }
 
     /// Sets the application name. `Catga__App` overrides it. Streams, schemas and keys are named after it, so that
-    /// several applications can share a server. Only a debug build that cargo has started needs none, and is `catga`.
+    /// several applications can share a server. Without a name, a node uses the journal `catga`, and creates it only
+    /// in a test, or in a debug build that cargo has started.
     #[must_use]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.application = Some(name.into());
@@ -275,7 +276,7 @@ impl Servers {
     }
 
     /// True if a deployment would use the default name, as any other program on these servers may.
-    fn needs_name(&self) -> bool {
+    fn is_unnamed(&self) -> bool {
         let is_named = self.application.is_some() || self.settings.app.is_set();
         !is_named && !matches!(self.kind, Kind::Connected(..)) && !catga_runtime::is_development()
     }

@@ -125,6 +125,15 @@ impl Connections {
         answer.get_i32("n").map_err(|error| refused(0, &error.to_string(), location))
     }
 
+    /// The entry of `listCollections` for the collection `name`, if that exists.
+    pub(super) async fn describe(
+        self: &Arc<Self>,
+        name: &str,
+    ) -> Result<Option<Document>, StoreError> {
+        let listed = self.run(doc! { "listCollections": 1, "filter": { "name": name } }).await?;
+        Ok(self.first_batch(listed)?.pop())
+    }
+
     /// Takes the documents out of the answer to a query.
     pub(super) fn first_batch(&self, mut answer: Document) -> Result<Vec<Document>, StoreError> {
         let cursor = answer.get_document_mut("cursor").ok();

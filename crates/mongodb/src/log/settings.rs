@@ -1,11 +1,13 @@
 use std::sync::Arc;
 
-use catga_journal::Survives;
+use catga_journal::{Guarantees, Survives};
 use catga_tape::{StoreError, StoreFailure};
 use mongodb::bson::{Bson, Document, doc};
 
 use super::connections::Connections;
 use crate::location::Location;
+
+const LOG: &str = "mongodb";
 
 /// The protocol of MongoDB 5.0, from which on reads of a majority cannot be switched off.
 const WIRE_VERSION_MIN: i32 = 13;
@@ -14,8 +16,6 @@ const WIRE_VERSION_MIN: i32 = 13;
 pub(super) struct Settings {
     /// None if the user may not read it.
     config: Option<Document>,
-    /// The members that may become the primary. Each votes and has data.
-    electable: usize,
 }
 
 impl Settings {
@@ -37,19 +37,15 @@ impl Settings {
                 connections.server.location
             )));
         }
-        let hello = connections.run(doc! { "isMaster": 1 }).await?;
-        Ok(Self { config, electable: hello.get_array("hosts").map_or(0, Vec::len) })
+        Ok(Self { config })
     }
 
-    /// Returns what a record survives, and logs a warning if the settings are unknown.
-    pub(super) fn survives(&self, server: &Location) -> Survives {
+    /// Returns what a record survives.
+    pub(super) fn guarantees(&self) -> Guarantees {
         let Some(config) = &self.config else {
-            tracing::warn!(
-                %server,
-                "cannot check `writeConcernMajorityJournalDefault`, because MongoDB does not answer `replSetGetConfig`: \
-                 grant the user the role `clusterMonitor`"
-            );
-            return if self.electable >= 3 { Survives::Failover } else { Survives::PowerLoss };
+            let remedy = "grant the user of MongoDB the role `clusterMonitor`, so that `replSetGetConfig` shows \
+                          `writeConcernMajorityJournalDefault`";
+            return Guarantees::weak(LOG, Survives::Nothing, remedy);
         };
         let members = config.get_array("members").into_iter().flatten();
         let confirms_writes = |member: &&Document| {
@@ -57,8 +53,8 @@ impl Settings {
                 && member.get("arbiterOnly") != Some(&Bson::Boolean(true))
         };
         match members.filter_map(Bson::as_document).filter(confirms_writes).count() {
-            3.. => Survives::Failover,
-            _ => Survives::PowerLoss,
+            3.. => Guarantees::new(LOG, Survives::Failover),
+            _ => Guarantees::new(LOG, Survives::PowerLoss),
         }
     }
 }
@@ -90,8 +86,7 @@ pub(super) async fn check_collection(
     connections: &Arc<Connections>,
     name: &str,
 ) -> Result<(), StoreError> {
-    let listed = connections.run(doc! { "listCollections": 1, "filter": { "name": name } }).await?;
-    let Some(collection) = connections.first_batch(listed)?.pop() else { return Ok(()) };
+    let Some(collection) = connections.describe(name).await? else { return Ok(()) };
     let refuse = |why: &str| {
         let location = &connections.server.location;
         Err(StoreError::Unusable(format!("the collection {name} at {location} {why}")))
@@ -148,7 +143,7 @@ mod tests {
             (doc! { "votes": 0, "arbiterOnly": false }, Survives::PowerLoss),
         ] {
             let config = Some(doc! { "members": [{ "votes": 1 }, { "votes": 1 }, third] });
-            assert_eq!(Settings { config, electable: 0 }.survives(&location()), survives);
+            assert_eq!(Settings { config }.guarantees().survives, survives);
         }
     }
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_tape::adapter::check_format;
 use catga_tape::{Pointer, Store, StoreError, Tape};
-use mongodb::bson::doc;
+use mongodb::bson::{Bson, doc};
 use tokio::sync::OnceCell;
 
 use super::collection::{Collection, binary, bytes};
@@ -71,8 +71,20 @@ impl MongoStore {
             collection.create().await?;
         }
         collection.floor(None).await?;
-        let survives = settings.survives(&self.connections.server.location);
-        Ok(Arc::new(MongoTape::new(collection, survives)))
+        Ok(Arc::new(MongoTape::new(collection, settings.guarantees())))
+    }
+
+    /// The UUID of a tape's collection. All members of a replica set have the same one, and `mongorestore` makes a new
+    /// one.
+    async fn tape_uuid(&self, incarnation: u64) -> Result<String, StoreError> {
+        let name = self.connections.names.tape(incarnation);
+        let Some(collection) = self.connections.describe(&name).await? else {
+            return Err(StoreError::Missing(format!("{self} lack {name}")));
+        };
+        let uuid = collection.get_document("info").ok().and_then(|info| info.get("uuid"));
+        let Some(Bson::Binary(uuid)) = uuid else { return Err(self.connections.foreign()) };
+        let uuid = <[u8; 16]>::try_from(&*uuid.bytes).map_err(|_| self.connections.foreign())?;
+        Ok(format!("{:032x}", u128::from_be_bytes(uuid)))
     }
 }
 
@@ -106,6 +118,10 @@ impl Store for MongoStore {
 
     fn open(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
         Box::pin(self.open_tape(incarnation, false))
+    }
+
+    fn fingerprint(&self, incarnation: u64) -> BoxFuture<'_, Result<Option<String>, StoreError>> {
+        Box::pin(async move { self.tape_uuid(incarnation).await.map(Some) })
     }
 }
 

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
-use catga_journal::{Guarantees, Survives};
+use catga_journal::Guarantees;
 use catga_tape::adapter::{Announcements, RecordReader, check_record_sizes};
 use catga_tape::{Ends, Records, StoreError, Tape, TapeProperties, WriteError};
 use parking_lot::Mutex;
@@ -25,12 +25,12 @@ pub(super) struct MongoTape {
     /// The last write of this tape if it has succeeded, and the epoch before it.
     written: Arc<Mutex<Option<(Span, u64)>>>,
     announced: Announcements,
-    survives: Survives,
+    guarantees: Guarantees,
 }
 
 impl MongoTape {
-    pub(super) fn new(collection: Collection, survives: Survives) -> Self {
-        Self { collection, written: Arc::default(), announced: Announcements::default(), survives }
+    pub(super) fn new(collection: Collection, guarantees: Guarantees) -> Self {
+        Self { collection, written: Arc::default(), announced: Announcements::default(), guarantees }
     }
 
     async fn append(&self, first: u64, records: Vec<Bytes>) -> Result<(), WriteError> {
@@ -121,7 +121,7 @@ impl Tape for MongoTape {
 
     fn properties(&self) -> TapeProperties {
         TapeProperties {
-            guarantees: Guarantees::new("mongodb", self.survives),
+            guarantees: self.guarantees,
             record_bytes_max: RECORD_BYTES_MAX,
             // A batch is inserted only when a majority has the one before it.
             writes_in_flight_max: 1,

@@ -53,7 +53,9 @@ async fn a_user_logs_in_over_tls_with_the_roles_that_the_messages_name() {
     tape.write(2, vec![record(2)]).await.expect("written");
     tape.cut(2).await.expect("cut");
     assert_eq!(tape.read(1).next().await, Some(Ok((2, record(2)))));
-    assert_eq!(tape.properties().guarantees.survives, Survives::PowerLoss);
+    let unchecked = tape.properties().guarantees;
+    assert_eq!(unchecked.survives, Survives::Nothing);
+    assert!(unchecked.remedy.contains("`clusterMonitor`"), "{unchecked:?}");
     grant("clusterMonitor", "admin").await;
     let tape = shop.open(1).await.expect("opened");
     assert_eq!(tape.properties().guarantees.survives, Survives::PowerLoss);

@@ -9,7 +9,6 @@ use tokio::time::timeout;
 
 use crate::options::urls::Endpoint;
 
-const TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
 /// The settings of a server, from `/varz`.
@@ -21,7 +20,7 @@ pub(crate) struct ServerSettings {
 }
 
 /// Asks the server at `monitor`. Must run on the I/O thread.
-pub(super) async fn ask(monitor: &Endpoint) -> Result<ServerSettings, String> {
+pub(super) async fn ask(monitor: &Endpoint, within: Duration) -> Result<ServerSettings, String> {
     let exchange = async {
         let mut socket = TcpStream::connect(monitor.authority()).await?;
         // A response of HTTP/1.0 has no chunks, and ends with its connection.
@@ -31,9 +30,9 @@ pub(super) async fn ask(monitor: &Endpoint) -> Result<ServerSettings, String> {
         socket.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await.map(|_| response)
     };
     let response =
-        timeout(TIMEOUT, exchange).await.map_err(|_| format!("no answer within {TIMEOUT:?}"))?;
+        timeout(within, exchange).await.map_err(|_| format!("no answer within {within:?}"))?;
     let response = response.map_err(|error| error.to_string())?;
-    parse(&response).ok_or_else(|| "it is not a monitoring port of NATS".to_owned())
+    parse(&response).ok_or_else(|| "it is not a monitoring port of a running JetStream".to_owned())
 }
 
 pub(crate) fn parse(response: &[u8]) -> Option<ServerSettings> {
@@ -46,8 +45,7 @@ pub(crate) fn parse(response: &[u8]) -> Option<ServerSettings> {
     let (head, body) = str::from_utf8(response).ok()?.split_once("\r\n\r\n")?;
     head.split(' ').nth(1).filter(|status| *status == "200")?;
     let varz: Varz = serde_json::from_str(body).ok()?;
-    Some(ServerSettings {
-        name: varz.server_name,
-        syncs: varz.jetstream["config"]["sync_always"] == true,
-    })
+    // A server that is starting has none yet.
+    let config = varz.jetstream.get("config")?;
+    Some(ServerSettings { name: varz.server_name, syncs: config["sync_always"] == true })
 }

@@ -1,12 +1,12 @@
 use std::fmt;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use catga_host::BoxFuture;
 use catga_tape::{Pointer, Store, StoreError, Tape};
 
 use super::api::{self, ApiError};
-use super::durability::Durability;
+use super::durability::DurabilityCheck;
 use super::stream::JournalStream;
 use super::tape::JetStreamTape;
 use super::version;
@@ -34,8 +34,7 @@ impl NatsConnection {
 pub(super) struct JetStreamStore {
     application: Application,
     pointer: JournalStream,
-    /// The durability is logged for the first tape.
-    logged: Once,
+    durability: DurabilityCheck,
 }
 
 impl JetStreamStore {
@@ -45,7 +44,7 @@ impl JetStreamStore {
         application: Application,
     ) -> Self {
         let pointer = JournalStream { connection, name: pointer };
-        Self { application, pointer, logged: Once::new() }
+        Self { application, pointer, durability: DurabilityCheck::default() }
     }
 
     fn connection(&self) -> &NatsConnection {
@@ -119,8 +118,7 @@ impl Store for JetStreamStore {
             let stream = self.tape(incarnation)?;
             let info = stream.info().await?;
             info.config.check(&stream.name)?;
-            let durability = Durability::of(&stream, &info).await?;
-            self.logged.call_once(|| durability.log(&stream));
+            let durability = self.durability.run(&stream, &info).await?;
             Ok(Arc::new(JetStreamTape::new(stream, &info.config, &durability)) as Arc<dyn Tape>)
         })
     }

@@ -18,6 +18,9 @@ use crate::names::StreamName;
 /// How long the server may take to acknowledge the next message.
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A server that is silent for this long counts as down. It would answer a heartbeat each second.
+pub(super) const REPLICA_SILENCE: Duration = Duration::from_secs(2);
+
 const REPLICAS_IN_A_CLUSTER: usize = 3;
 
 /// A stream of a journal, which may not exist.
@@ -54,6 +57,19 @@ pub(super) struct Group {
 #[derive(Debug, Deserialize)]
 pub(super) struct Replica {
     pub(super) name: String,
+    /// True if the server has said that it stops, or has been silent for minutes.
+    #[serde(default)]
+    offline: bool,
+    /// The nanoseconds since the leader has heard of it; 0 if this leader never has.
+    #[serde(default)]
+    active: i64,
+}
+
+impl Replica {
+    pub(super) fn is_down(&self) -> bool {
+        let silence = Duration::from_nanos(self.active.unsigned_abs());
+        self.offline || silence.is_zero() || silence >= REPLICA_SILENCE
+    }
 }
 
 impl JournalStream {

@@ -7,7 +7,7 @@ use std::thread::{self, Thread};
 
 use catga_journal::Survives;
 use catga_nats::NatsOptions;
-use catga_servers::{Nats, NatsCluster};
+use catga_servers::{Nats, NatsCluster, Port};
 use catga_tape::{StoreError, WriteError};
 use futures_util::StreamExt;
 use serde_json::json;
@@ -37,14 +37,30 @@ async fn the_guarantees_of_one_server_follow_its_settings() {
 
 #[tokio::test]
 async fn the_guarantees_of_a_cluster_need_the_settings_of_all_servers() {
-    let cluster = NatsCluster::start(ALWAYS).expect("NATS");
+    let mut cluster = NatsCluster::start(ALWAYS).expect("NATS");
     let options = NatsOptions::new(cluster.urls());
     let all = options.clone().monitor(cluster.monitor_urls());
     assert_eq!(properties(all.clone()).await, (Survives::Failover, 1));
-    let one = options.monitor(cluster.servers[0].monitor_url());
+    let one = options.clone().monitor(cluster.servers[0].monitor_url());
     assert_eq!(properties(one).await, (Survives::Minority, 4));
-    let single = store(all.replicas(1)).await.create(2).await.expect("it is created");
+    let single = store(all.clone().replicas(1)).await.create(2).await.expect("it is created");
     assert_eq!(single.properties().guarantees.survives, Survives::PowerLoss);
+
+    let closed = Port::reserve().expect("a port");
+    let [first, second] = [0, 1].map(|server| cluster.servers[server].monitor_url());
+    let mistyped = options.monitor(format!("{first},{second},http://127.0.0.1:{}", closed.number()));
+    assert_eq!(properties(mistyped).await.0, Survives::Minority, "the third server runs");
+
+    let leader = cluster.stream_leader(STREAM).expect("a leader");
+    let store = store(all).await;
+    cluster.servers[(leader + 1) % 3].kill().expect("killed");
+    let tape = loop {
+        match store.open(1).await {
+            Err(StoreError::Unavailable(_)) => {}
+            opened => break opened.expect("it is opened"),
+        }
+    };
+    assert_eq!(tape.properties().guarantees.survives, Survives::Failover);
 }
 
 #[tokio::test]

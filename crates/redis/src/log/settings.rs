@@ -29,14 +29,18 @@ impl Settings {
         Ok(Self { info, config: config.await.unwrap_or_default() })
     }
 
-    /// Returns what a record survives, and logs a warning if a failover may lose it.
-    pub(super) fn guarantees(&self, server: &Location) -> Guarantees {
+    /// Logs a warning if a failover may lose a record.
+    pub(super) fn warn_of_replicas(&self, server: &Location) {
         if self.info.field("connected_slaves").is_some_and(|replicas| replicas != "0") {
             tracing::warn!(
                 %server,
                 "Redis replicates asynchronously, so that a failover to a replica may lose acknowledged commands"
             );
         }
+    }
+
+    /// Returns what a record survives.
+    pub(super) fn guarantees(&self) -> Guarantees {
         let setting = |name: &str| self.config.get(name).map(String::as_str);
         let skips_syncs = setting("no-appendfsync-on-rewrite") == Some("yes");
         let (survives, remedy) = match setting("appendfsync") {

@@ -95,10 +95,12 @@ impl RedisStore {
         if !self.exists(&key).await? {
             return Err(StoreError::Missing(format!("Redis at {location} has no stream {key}")));
         }
-        let tape = RedisTape::new(self.connections.clone(), key, settings.guarantees(location));
+        let tape = RedisTape::new(self.connections.clone(), key, settings.guarantees());
         // Fails for a key of another type.
         tape.ends().await?;
-        self.connections.holds_journal.store(true, Ordering::Relaxed);
+        if !self.connections.holds_journal.swap(true, Ordering::Relaxed) {
+            settings.warn_of_replicas(location);
+        }
         Ok(Arc::new(tape))
     }
 }

@@ -4,7 +4,7 @@
 //! derives from one of those also gets a *stamp*: a hash with the time of the effect at that offset.
 //!
 //! Earlier releases made no stamps, and all attempts at a piece of work must have one key. So only what follows the
-//! record [`MARK`] is stamped. A new journal begins with it; any other gets it once all its nodes make stamps.
+//! record [`MARK`] is stamped. A journal gets it with engine version 8, which those releases cannot read.
 
 use std::sync::OnceLock;
 

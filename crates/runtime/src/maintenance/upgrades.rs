@@ -13,11 +13,8 @@
 //! The oldest version that this build writes needs neither task: a node raises the journal to it before it uses its
 //! session, in `command::ids`.
 //!
-//! [`stamped_keys`] waits for all nodes too, but keeps no former build from opening the data.
-//!
 //! The task of [`engine_upgrade`] also closes the *session* of a node that is no longer a member: the state that the
 //! engine keeps to recognize that node's repeated effects. The versions are listed at [`catga_engine::ENGINE_VERSION`].
 
 pub(crate) mod engine_upgrade;
 pub(crate) mod single_node_upgrade;
-pub(crate) mod stamped_keys;

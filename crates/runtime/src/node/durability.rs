@@ -1,8 +1,9 @@
 //! Keeps a node from acknowledging commands that it may lose, unless the program or an operator has accepted that.
 //!
 //! One rule holds on all backends: a commit must survive `node.durability_min`, by default a power failure. The start
-//! applies it. A journal in memory is also what an embedded mediator uses, so for such a node the rule waits for a sign
-//! of a service: settings, an inbox, an export or a server.
+//! applies it, and a journal on servers applies it again at each new connection. A journal in memory is also what an
+//! embedded mediator uses, so for such a node the rule waits for a sign of a service: settings, an inbox, an export or a
+//! server.
 
 use std::path::Path;
 
@@ -13,10 +14,19 @@ use catga_journal::{Guarantees, Journal, Survives};
 use super::Node;
 use crate::StartFault;
 
-/// True in a debug build that cargo has started, as by `cargo test` or `cargo run`. Such a process is no deployment.
+/// True if cargo has started this process, and it is a debug build or a test. Such a process is no deployment.
 #[doc(hidden)]
 pub fn is_development() -> bool {
-    cfg!(debug_assertions) && Environment::of_process().is_set("CARGO_MANIFEST_DIR")
+    let is_test = || std::env::current_exe().is_ok_and(|program| is_test_program(&program));
+    Environment::of_process().is_set("CARGO_MANIFEST_DIR") && (cfg!(debug_assertions) || is_test())
+}
+
+/// Cargo sets the same variables for `cargo test` and `cargo run`. But it runs a test or a benchmark under a name with
+/// a hash, and rustdoc has one name for all examples.
+fn is_test_program(program: &Path) -> bool {
+    let name = program.file_stem().unwrap_or_default().to_string_lossy();
+    let is_hash = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    name == "rust_out" || name.rsplit_once('-').is_some_and(|(_, suffix)| is_hash(suffix))
 }
 
 /// What the commits of a node must survive, and what its machine allows.
@@ -57,6 +67,10 @@ impl Durability {
         }
     }
 
+    pub(super) fn required(self) -> Survives {
+        self.required
+    }
+
     /// What a commit to `journal` survives on this machine.
     pub(crate) fn guarantees(self, journal: &dyn Journal) -> Guarantees {
         let guarantees = journal.guarantees();
@@ -84,5 +98,18 @@ impl Node {
     #[doc(hidden)]
     pub fn check_durability(&self) -> Result<(), StartFault> {
         self.0.program.durability.check(&*self.0.context.journal)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_build_is_a_test_only_under_the_name_of_one() {
+        assert!(is_test_program(Path::new("target/release/deps/orders-5d1c0e7a9b3f2c41")));
+        assert!(is_test_program(Path::new("/tmp/rustdoctest8Qx/rust_out")));
+        assert!(!is_test_program(Path::new("target/release/order-cluster")));
+        assert!(!is_test_program(Path::new("target/release/examples/shop-2")));
     }
 }

@@ -77,6 +77,9 @@ impl Starting {
 
     /// The stages before the launch. No handler, subscriber or job runs in them.
     async fn prepare(&mut self) -> Result<Resumed, StartError> {
+        if let Some(server) = &self.parts.server {
+            server.require(self.durability.required());
+        }
         let journal = &*self.parts.journal;
         if !self.is_trial && (self.is_service || journal.guarantees().log != "memory") {
             self.durability.check(journal).map_err(|fault| StartError::new(vec![fault]))?;

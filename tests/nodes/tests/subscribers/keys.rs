@@ -109,6 +109,26 @@ async fn stored_restores_keep_their_keys() {
 }
 
 #[tokio::test]
+async fn data_of_an_earlier_release_repeats_no_key_after_it_has_gone_back() {
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/restored-twice");
+    let stored = fs::read(golden.join("keys.json")).expect("read");
+    let stored: BTreeSet<String> = serde_json::from_slice(&stored).expect("JSON");
+    let mut all = BTreeSet::new();
+    for _ in 0..2 {
+        let dir = tempfile::tempdir().expect("a directory");
+        copy_dir(&golden.join("data"), dir.path());
+        let (node, bank) = Bank::start(dir.path()).await;
+        bank.keys(stored.len()).await;
+        node.publish(Ordered { parcel: "a".to_owned(), number: 1 }).await.expect("recorded");
+        let keys = bank.keys(stored.len() + 2).await;
+        // Without the id of the transaction.
+        all.extend(keys.difference(&stored).filter_map(|key| key.split(' ').next().map(str::to_owned)));
+        node.shutdown().await;
+    }
+    assert_eq!(all.len(), 4, "{all:?}");
+}
+
+#[tokio::test]
 async fn each_ephemeral_delivery_has_its_own_key() {
     let bank = Bank::default();
     for service in [bank.clone(), bank.clone()] {

@@ -31,11 +31,6 @@ impl Backend for Servers {
             );
             faults.push(StartFault::Missing { option: "credentials", why });
         }
-        if self.needs_name() {
-            let why = "programs without a name would share one journal on these servers: set Catga__App, or call \
-                       `.app(…)`. A journal that was begun without a name is called `catga`";
-            faults.push(StartFault::Missing { option: "app", why: why.to_owned() });
-        }
         self.check_tls(faults);
         if let Some(data) = &self.data {
             data.check(faults);
@@ -146,6 +141,7 @@ impl Servers {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
         (options.start_wait, options.cuts_tape) = (self.start_wait, self.cuts_log);
+        options.is_unnamed = self.is_unnamed();
         options.keeps_checkpoint_in_store = self.keeps_checkpoint;
         options.backups = self.backups.clone().map(crate::tools::locate);
         options.retained_bytes = self.retained_bytes.unwrap_or(options.retained_bytes);

@@ -1,23 +1,24 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
-use catga_journal::Watermark;
+use catga_journal::{Survives, Watermark};
 use catga_runtime::JournalServer;
 use catga_tape::{Store, TapeNode};
 
-/// Lets the runtime notice that the store of its tape has gone back.
+/// Lets the runtime notice that the store of its tape has gone back, and set the durability that the store must keep.
 #[derive(Debug)]
 pub(super) struct TapeServer {
     store: Arc<dyn Store>,
     incarnation: u64,
     attachments: Arc<Watermark>,
+    survives_min: Arc<OnceLock<Survives>>,
 }
 
 impl TapeServer {
     pub(super) fn new(store: &Arc<dyn Store>, node: &TapeNode) -> Self {
         let incarnation = node.journal.incarnation();
-        Self { store: Arc::clone(store), incarnation, attachments: Arc::clone(&node.attachments) }
+        Self { store: Arc::clone(store), incarnation, attachments: Arc::clone(&node.attachments), survives_min: Arc::clone(&node.survives_min) }
     }
 }
 
@@ -31,5 +32,9 @@ impl JournalServer for TapeServer {
 
     fn connections(&self) -> &Watermark {
         &self.attachments
+    }
+
+    fn require(&self, survives: Survives) {
+        self.survives_min.get_or_init(|| survives);
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use catga_core::{Fault, Offset, StreamName};
 use catga_host::BoxFuture;
-use catga_journal::{RecordWatch, Watermark};
+use catga_journal::{RecordWatch, Survives, Watermark};
 
 use super::DATABASE_ADVICE;
 use crate::base::race::unless;
@@ -33,6 +33,9 @@ pub trait JournalServer: fmt::Debug + Send + Sync + 'static {
 
     /// Counts this node's connections to the server. It advances before an effect counts through a new one.
     fn connections(&self) -> &Watermark;
+
+    /// From now on, the node commits through a new connection only if a commit to that server `survives` this.
+    fn require(&self, survives: Survives);
 }
 
 /// A server with a fingerprint, and how far this node has checked it.

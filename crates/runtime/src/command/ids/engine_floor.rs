@@ -6,6 +6,9 @@
 //! The same effect records the journal's *secret*, a random key for ids and hashes that callers must not be able to
 //! compute. So no crash can leave the version active without it. It also [marks](former_keys::mark) from where on
 //! keys have their present owners. An old journal keeps the secret and the mark that it has.
+//!
+//! From this effect on, keys are [stamped](key_stamps). No build without stamps can read beyond it, so none repeats an
+//! attempt under another key.
 
 use std::time::Duration;
 
@@ -87,11 +90,9 @@ async fn commit(
     if former_keys::marked_at(&*node.journal).await?.is_none() {
         writes.append(former_keys::mark(is_new));
     }
-    if is_new {
-        let mark = StreamName::from_stored(key_stamps::MARK);
-        writes.require(mark.clone(), None);
-        writes.put(mark, Bytes::new());
-    }
+    let stamps_mark = StreamName::from_stored(key_stamps::MARK);
+    writes.require(stamps_mark.clone(), None);
+    writes.put(stamps_mark, Bytes::new());
     // A new journal of a single node has no build to roll back to, and no member to wait for.
     let to = if is_new && node.peers.is_none() {
         engine.supported

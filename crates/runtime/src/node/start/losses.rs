@@ -7,7 +7,6 @@ use catga_core::Fault;
 use super::Starting;
 use crate::command::Commands;
 use crate::command::hold::server_check::ServerCheck;
-use crate::maintenance::upgrades::stamped_keys;
 
 impl Starting {
     pub(super) async fn notice_losses(&mut self, commands: &Arc<Commands>) -> Result<(), Fault> {
@@ -21,12 +20,6 @@ impl Starting {
             self.tasks.push(self.host.spawn("server-check", checks));
         }
         self.assembly.subscriptions.check_databases(commands).await?;
-
-        // The stamps are for the losses that nothing notices.
-        if !stamped_keys::try_to_mark(commands).await.is_ok_and(|is_marked| is_marked) {
-            let marking = stamped_keys::keep_trying(commands.clone());
-            self.tasks.push(self.host.spawn("stamped-keys", Box::pin(marking)));
-        }
         Ok(())
     }
 }
