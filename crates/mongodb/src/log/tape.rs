@@ -30,7 +30,12 @@ pub(super) struct MongoTape {
 
 impl MongoTape {
     pub(super) fn new(collection: Collection, guarantees: Guarantees) -> Self {
-        Self { collection, written: Arc::default(), announced: Announcements::default(), guarantees }
+        Self {
+            collection,
+            written: Arc::default(),
+            announced: Announcements::default(),
+            guarantees,
+        }
     }
 
     async fn append(&self, first: u64, records: Vec<Bytes>) -> Result<(), WriteError> {

@@ -61,7 +61,10 @@ impl DurabilityCheck {
         let former = self.logged.lock().replace(durability.clone());
         if former.as_ref() != Some(&durability) {
             for port in silent_ports {
-                tracing::warn!(port, "cannot read the settings of a NATS server: if it runs, check Nats__Monitor");
+                tracing::warn!(
+                    port,
+                    "cannot read the settings of a NATS server: if it runs, check Nats__Monitor"
+                );
             }
             durability.log(stream);
         }
@@ -133,10 +136,10 @@ fn members(connection: &NatsConnection, info: &StreamInfo) -> Vec<Member> {
         return vec![Member { name, is_down: false }];
     };
     let leader = Member { name: group.leader.clone(), is_down: false };
-    let followers = group.replicas.iter().map(|replica| Member {
-        name: replica.name.clone(),
-        is_down: replica.is_down(),
-    });
+    let followers = group
+        .replicas
+        .iter()
+        .map(|replica| Member { name: replica.name.clone(), is_down: replica.is_down() });
     followers.chain([leader]).collect()
 }
 

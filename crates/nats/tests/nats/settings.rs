@@ -48,7 +48,8 @@ async fn the_guarantees_of_a_cluster_need_the_settings_of_all_servers() {
 
     let closed = Port::reserve().expect("a port");
     let [first, second] = [0, 1].map(|server| cluster.servers[server].monitor_url());
-    let mistyped = options.monitor(format!("{first},{second},http://127.0.0.1:{}", closed.number()));
+    let mistyped =
+        options.monitor(format!("{first},{second},http://127.0.0.1:{}", closed.number()));
     assert_eq!(properties(mistyped).await.0, Survives::Minority, "the third server runs");
 
     let leader = cluster.stream_leader(STREAM).expect("a leader");

@@ -25,7 +25,8 @@ pub fn is_development() -> bool {
 /// a hash, and rustdoc has one name for all examples.
 fn is_test_program(program: &Path) -> bool {
     let name = program.file_stem().unwrap_or_default().to_string_lossy();
-    let is_hash = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hash =
+        |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     name == "rust_out" || name.rsplit_once('-').is_some_and(|(_, suffix)| is_hash(suffix))
 }
 

@@ -122,7 +122,9 @@ async fn data_of_an_earlier_release_repeats_no_key_after_it_has_gone_back() {
         node.publish(Ordered { parcel: "a".to_owned(), number: 1 }).await.expect("recorded");
         let keys = bank.keys(stored.len() + 2).await;
         // Without the id of the transaction.
-        all.extend(keys.difference(&stored).filter_map(|key| key.split(' ').next().map(str::to_owned)));
+        all.extend(
+            keys.difference(&stored).filter_map(|key| key.split(' ').next().map(str::to_owned)),
+        );
         node.shutdown().await;
     }
     assert_eq!(all.len(), 4, "{all:?}");

@@ -18,7 +18,12 @@ pub(super) struct TapeServer {
 impl TapeServer {
     pub(super) fn new(store: &Arc<dyn Store>, node: &TapeNode) -> Self {
         let incarnation = node.journal.incarnation();
-        Self { store: Arc::clone(store), incarnation, attachments: Arc::clone(&node.attachments), survives_min: Arc::clone(&node.survives_min) }
+        Self {
+            store: Arc::clone(store),
+            incarnation,
+            attachments: Arc::clone(&node.attachments),
+            survives_min: Arc::clone(&node.survives_min),
+        }
     }
 }
 

@@ -176,7 +176,8 @@ fn a_running_node_waits_while_redis_has_returned_without_its_settings() {
 #[test]
 fn only_a_new_journal_needs_a_name() {
     deployed("only_a_new_journal_needs_a_name", async {
-        let server = catga_servers::Nats::start("jetstream { sync_interval: always }").expect("NATS");
+        let server =
+            catga_servers::Nats::start("jetstream { sync_interval: always }").expect("NATS");
         let nats = Nats::new(server.url()).monitor(server.monitor_url());
         let unnamed = Shop::new(nats.clone());
         let refusal = unnamed.try_start("first").await.expect_err("it is refused");
