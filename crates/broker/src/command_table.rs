@@ -71,12 +71,12 @@ pub trait CommandTable: Send + Sync {
     }
 
     /// Reads what shows whether the database has gone back. `receipt` is that of an [acknowledgement](Acknowledge) of
-    /// `consumer`, or zero. `step` is a [newest step](Consumer::newest_step), or empty.
+    /// `consumer`, or zero. `last_seen` is a value of [`Consumer::last_seen`], or empty.
     fn history<'a>(
         &'a self,
         _consumer: &'a Consumer,
         _receipt: u64,
-        _step: &'a str,
+        _last_seen: &'a str,
     ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
         Box::pin(async { Ok(TableHistory::default()) })
     }
@@ -90,8 +90,8 @@ pub struct TableHistory {
     /// Identifies the last time at which the database had lost records of the consumer's journal, so that a node wrote
     /// them back. Empty if that has never happened, or the journal is elsewhere.
     pub write_back: String,
-    /// True if the database has lost the given acknowledgement or step.
-    pub lacks_receipt: bool,
+    /// True if the database has lost a row or a step that the consumer has seen, or lacks its tables.
+    pub lacks_commits: bool,
 }
 
 /// An inbox that takes the rows of a [`CommandTable`].
@@ -110,8 +110,9 @@ pub struct Consumer {
     pub waits_for_others: bool,
     /// True if it follows the [options](RowOptions) of a row.
     pub takes_options: bool,
-    /// While it delivers rows, the table sets this to a text that identifies the newest step in the database.
-    pub newest_step: watch::Sender<String>,
+    /// While it delivers rows, the table sets this to a text that identifies the newest steps and acknowledged
+    /// rows. It does so before it confirms an acknowledgement.
+    pub last_seen: watch::Sender<String>,
 }
 
 /// The rows that a [`Consumer`] has yet to take.

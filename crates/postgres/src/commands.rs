@@ -1,9 +1,9 @@
 //! Owns the table `catga.commands` as the source of an inbox. Committed rows come out, and acknowledgements go in.
 
 mod backlog;
+mod last_seen;
 mod poller;
 mod sent;
-mod steps;
 mod table;
 mod waiting;
 pub(crate) mod write_back;
@@ -78,7 +78,7 @@ impl CommandTable for PostgresCommands {
         Box::pin(async move {
             let mut table = Table::connect(self, consumer).await?;
             table.claim(&consumer.restores).await?;
-            Ok(Poller::start(table, consumer.newest_step.clone()))
+            Ok(Poller::start(table, consumer.last_seen.clone()))
         })
     }
 
@@ -118,9 +118,9 @@ impl CommandTable for PostgresCommands {
         &'a self,
         consumer: &'a Consumer,
         receipt: u64,
-        step: &'a str,
+        last_seen: &'a str,
     ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt, step).await })
+        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt, last_seen).await })
     }
 }
 

@@ -13,4 +13,4 @@ mod error;
 mod names;
 mod reader;
 mod settings;
-mod tape;
+pub(crate) mod tape;

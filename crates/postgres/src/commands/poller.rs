@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
+use super::last_seen::LastSeen;
 use super::table::{Progress, RowId, Table, TakenRow};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -35,17 +36,19 @@ pub(super) struct Poller {
     /// The size of each row that is delivered and not acknowledged.
     held: HashMap<Uuid, usize>,
     rows: mpsc::Sender<Result<CommandRow, Unavailable>>,
-    newest_step: watch::Sender<String>,
+    last_seen: LastSeen,
+    /// Gets each change of `last_seen`.
+    reported: watch::Sender<String>,
 }
 
 impl Poller {
     /// The task ends with its first error, or when the rows are dropped.
-    pub(super) fn start(table: Table, newest_step: watch::Sender<String>) -> CommandRows {
+    pub(super) fn start(table: Table, reported: watch::Sender<String>) -> CommandRows {
         let (rows, mut received) = mpsc::channel(HELD_ROWS_MAX);
         table.server.clone().thread.spawn(async move {
             // The receiver outlives the error, so that the inbox gets that before any closed channel.
             let (tx, mut rx) = mpsc::channel(HELD_ROWS_MAX);
-            let mut poller = Self { table, held: HashMap::new(), rows, newest_step };
+            let mut poller = Self { table, held: HashMap::new(), rows, last_seen: LastSeen::default(), reported };
             if let Err(error) = poller.run(&tx, &mut rx).await {
                 let _ = poller.rows.send(Err(error)).await;
             }
@@ -76,8 +79,11 @@ impl Poller {
                     let _ = self.rows.send(Ok(CommandRow { message, acknowledge })).await;
                 }
             }
-            if let Some(step) = progress.newest_step.take() {
-                self.newest_step.send_replace(step);
+            if let Some(step) = progress.newest_step.take()
+                && step != self.last_seen.step
+            {
+                self.last_seen.step = step;
+                self.reported.send_replace(self.last_seen.to_string());
             }
             let is_idle = active_at.elapsed() >= IDLE_AFTER;
             let interval = if is_idle { IDLE_POLL_INTERVAL } else { POLL_INTERVAL };
@@ -93,6 +99,10 @@ impl Poller {
             if !done.is_empty() {
                 active_at = Instant::now();
                 let removed = self.table.acknowledge(&done).await;
+                if let Ok(receipt @ 1..) = removed {
+                    done.iter().for_each(|taken| self.last_seen.acknowledged(taken.row, receipt));
+                    self.reported.send_replace(self.last_seen.to_string());
+                }
                 for (taken, confirmation) in done.iter().zip(confirmations) {
                     self.held.remove(&taken.row.id);
                     let _ = confirmation.send(removed.clone());

@@ -10,7 +10,8 @@ use uuid::Uuid;
 
 use super::PostgresCommands;
 use super::waiting::{WaitingKeys, is_unknown};
-use super::{steps, write_back};
+use super::{last_seen, write_back};
+use crate::log::tape::DURABLE;
 use crate::server::Server;
 use crate::session::Session;
 use crate::tables::quoted;
@@ -27,7 +28,7 @@ const SETTINGS: &str = "set transaction isolation level read committed; set loca
 const CLEANED_ROWS_MAX: usize = 2000;
 
 /// How long `catga.taken` keeps a row.
-const TAKEN_KEPT: &str = "interval '8 days'";
+pub(super) const TAKEN_KEPT: &str = "interval '8 days'";
 
 /// The SQL condition that each application with its journal in this database has an inbox. Nothing reports the open
 /// work of any other, which may need its steps.
@@ -89,7 +90,7 @@ pub(super) struct Progress {
     snapshot: String,
     unread_from: Option<i64>,
     waiting: WaitingKeys,
-    /// The [newest step](steps::NEWEST) in that snapshot.
+    /// The [newest step](last_seen::NEWEST_STEP) in that snapshot.
     pub(super) newest_step: Option<String>,
 }
 
@@ -190,28 +191,22 @@ impl Table {
         Ok(())
     }
 
-    /// A receipt is the time of rows in `catga.taken`, in microseconds. It proves nothing once they may be cleaned.
-    pub(super) async fn history(
-        &self,
-        receipt: u64,
-        step: &str,
-    ) -> Result<TableHistory, Unavailable> {
-        let inbox = &self.inbox;
+    /// A receipt is the time of rows in `catga.taken`, in microseconds.
+    pub(super) async fn history(&self, receipt: u64, seen: &str) -> Result<TableHistory, Unavailable> {
+        // A database that is being restored may have no tables yet.
+        if self.value("select to_regclass('catga.taken')").await?.is_none() {
+            return Ok(TableHistory { lacks_commits: true, ..TableHistory::default() });
+        }
         let identity = write_back::identity("catga.commands");
         let note = write_back::last_note(self.journal.cast_unsigned());
-        let at = format!("timestamptz 'epoch' + {receipt} * interval '1 microsecond'");
-        let lacks_step = steps::is_lost(step);
-        let sql = format!(
-            "select {identity}, {note}, ({at} > now() - {TAKEN_KEPT}
-                 and not exists (select from catga.taken where at >= {at} and taken_by = {inbox})
-                 or {lacks_step})::text"
-        );
+        let lacks_commits = last_seen::lacks_commits(&self.inbox, receipt, seen);
+        let sql = format!("select {identity}, {note}, {lacks_commits}::text");
         let found = self.run(&sql).await?;
         let row = found.first().ok_or_else(unreadable_row)?;
         Ok(TableHistory {
             identity: row.get(0).ok_or_else(unreadable_row)?.to_owned(),
             write_back: row.get(1).unwrap_or_default().to_owned(),
-            lacks_receipt: row.get(2) == Some("true"),
+            lacks_commits: row.get(2) == Some("true"),
         })
     }
 
@@ -263,7 +258,7 @@ impl Table {
         } else {
             format!("catga.poll({arguments})")
         };
-        let newest_step = steps::NEWEST;
+        let newest_step = last_seen::NEWEST_STEP;
         // One statement, so that the snapshot is that of the rows.
         let sql = format!(
             "select n, id, key, case when not ({is_unknown}) then body end, name, version, traceparent, principal,
@@ -339,7 +334,7 @@ impl Table {
              from done join unnest({ids}::uuid[], {offsets}::bigint[], array[{bodies}]::text[])
                  as recorded (id, journal_offset, encrypted) using (id)
              returning at)
-             select (extract(epoch from max(at)) * 1000000)::bigint from moved"
+             select (extract(epoch from max(at)) * 1000000)::bigint, {DURABLE} from moved"
         );
         Ok(self.value(&sql).await?.and_then(|receipt| receipt.parse().ok()).unwrap_or(0))
     }

@@ -15,7 +15,7 @@ use super::settings::{has_key, without_key};
 
 /// An always-true SQL condition that makes the commit wait for the sync and for synchronous standbys, overriding the
 /// defaults of the server and the user.
-pub(super) const DURABLE: &str = "(select set_config('synchronous_commit', 'on', true)) = 'on'";
+pub(crate) const DURABLE: &str = "(select set_config('synchronous_commit', 'on', true)) = 'on'";
 
 const RECORD_BYTES_MAX: usize = 1 << 20;
 

@@ -11,6 +11,7 @@
 //! The hold is one record. It lasts until [`RESUMED`] is written after it, and pauses all work through the
 //! [`PauseGate`](super::pause_gate::PauseGate). Commands, queries, views and tables go on.
 
+pub(crate) mod database_watch;
 pub(crate) mod server_check;
 
 use catga_core::{Fault, Offset, StreamName};

@@ -7,7 +7,7 @@
 //! The gate also has the [hold](super::hold), which stops all work at once.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use prost::Message;
 
 use super::hold::Hold;
+use super::hold::database_watch::DatabaseWatch;
 use super::hold::server_check::ServerCheck;
 use super::stored::read;
 use crate::base::context::NodeContext;
@@ -130,6 +131,10 @@ pub(crate) struct PauseGate {
     pub(crate) hold: Mutex<Hold>,
     /// Set at the start, if the node can notice that the server of its journal has gone back.
     pub(super) server: OnceLock<Arc<ServerCheck>>,
+    /// Set at the start: one for each inbox that reads the program's own database.
+    pub(crate) databases: OnceLock<Vec<Arc<DatabaseWatch>>>,
+    /// The wall time at which this process last saw a hold end; zero if it has seen none.
+    hold_ended_ms: AtomicU64,
     /// One watch for each task that must be woken when the pauses change.
     watches: Mutex<Vec<Weak<RecordWatch>>>,
 }
@@ -157,12 +162,17 @@ impl PauseGate {
         node: &'a NodeContext,
     ) -> BoxFuture<'a, Result<bool, Fault>> {
         Box::pin(async move {
-            if let Some(check) = self.server.get() {
-                check.done().await;
-            }
+            self.server_checked().await;
             self.refresh(node).await?;
             Ok(self.is_held())
         })
+    }
+
+    /// Waits for a check of the journal's server that is due.
+    pub(crate) async fn server_checked(&self) {
+        if let Some(check) = self.server.get() {
+            check.done().await;
+        }
     }
 
     /// Waits until the journal is held.
@@ -201,12 +211,15 @@ impl PauseGate {
         }
     }
 
-    /// The time since the latest pause ended: zero while it lasts, and `Duration::MAX` if the work was never paused.
+    /// The time since the latest pause or hold ended: zero during a pause, and `Duration::MAX` if there was none.
     /// Work that keeps failing is retried for `limits.retry_period`, and that period restarts when a pause ends.
     pub(crate) fn unpaused_for(&self, kind: Pausable, name: &str, now_ms: u64) -> Duration {
         let record = &self.known.lock().record;
-        let Some(pause) = record.last(kind, name) else { return Duration::MAX };
-        let ended_ms = pause.resumed_ms.unwrap_or(now_ms);
+        let pause_ended_ms = record.last(kind, name).map_or(0, |pause| pause.resumed_ms.unwrap_or(now_ms));
+        let ended_ms = pause_ended_ms.max(self.hold_ended_ms.load(Ordering::Acquire));
+        if ended_ms == 0 {
+            return Duration::MAX;
+        }
         Duration::from_millis(now_ms.saturating_sub(ended_ms))
     }
 
@@ -238,6 +251,9 @@ impl PauseGate {
         let mut hold = self.hold.lock();
         if !hold.merge(read) {
             return;
+        }
+        if self.is_held() && !hold.lasts() {
+            self.hold_ended_ms.store(node.host.wall_ms(), Ordering::Release);
         }
         self.is_held.store(hold.lasts(), Ordering::Release);
         // The copy of a trial is held as each restored journal is, and nobody is to resume it.

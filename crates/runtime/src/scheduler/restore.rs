@@ -54,6 +54,16 @@ impl Scheduler {
         confirmed.unwrap_or(Ok(true))
     }
 
+    /// Waits for the checks of the inboxes' databases that are due before an attempt. False if the node drains first.
+    pub(crate) async fn has_checked_databases(&self) -> bool {
+        for watch in self.commands.pauses.databases.get().map_or(&[][..], Vec::as_slice) {
+            if watch.is_due() && Box::pin(unless(self.draining(), watch.done())).await.is_none() {
+                return false;
+            }
+        }
+        true
+    }
+
     /// True if some jobs are held until an operator lets them run. Also true if this node cannot tell, because it does
     /// not lead or has not counted the jobs yet.
     pub(crate) fn may_hold_jobs(&self) -> bool {

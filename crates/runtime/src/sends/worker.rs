@@ -60,6 +60,7 @@ async fn handle_pointers(
         // it is paused, or held (as after a restore): the scheduler finds its pointers again once an operator resumes
         // it.
         if !commands.balancer.owns(Workload::Sends(&send.record.command.name))
+            || !scheduler.has_checked_databases().await
             || scheduler.holds(send.record.incarnation).await?
             || Occurrence::paused_since_ms(sends, &send.record.command.name, name).await?.is_some()
         {

@@ -19,7 +19,9 @@ impl Starting {
         {
             self.tasks.push(self.host.spawn("server-check", checks));
         }
-        self.assembly.subscriptions.check_databases(commands).await?;
+        for checks in self.assembly.subscriptions.check_databases(commands).await? {
+            self.tasks.push(self.host.spawn("database-check", checks));
+        }
         Ok(())
     }
 }

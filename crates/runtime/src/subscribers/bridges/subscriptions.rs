@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use catga_host::BoxFuture;
 use catga_core::{Each, Fault, OnFailure};
 
 use super::inbox::failed_message::FAILED;
@@ -35,14 +36,26 @@ impl Subscription {
 }
 
 impl Subscriptions {
-    /// Holds the journal if the database of an inbox has gone back.
-    pub(crate) async fn check_databases(&self, commands: &Commands) -> Result<(), Fault> {
+    /// Holds the journal if the database of an inbox has gone back. Returns a task for the later checks of each.
+    pub(crate) async fn check_databases(&self, commands: &Arc<Commands>) -> Result<Vec<BoxFuture<'static, ()>>, Fault> {
+        let mut watches = Vec::new();
+        let mut tasks = Vec::<BoxFuture<'static, ()>>::new();
         for subscription in &self.all {
-            if let SubscriptionTarget::Inbox(target) = &subscription.target {
-                target.inbox.check_database(commands).await?;
-            }
+            let SubscriptionTarget::Inbox(target) = &subscription.target else { continue };
+            let Some(watch) = &target.database else { continue };
+            target.inbox.check_database(commands).await?;
+            watches.push(watch.clone());
+
+            let subscription = subscription.clone();
+            let commands = commands.clone();
+            tasks.push(Box::pin(async move {
+                if let SubscriptionTarget::Inbox(target) = &subscription.target {
+                    target.keep_checking(&commands).await;
+                }
+            }));
         }
-        Ok(())
+        commands.pauses.databases.get_or_init(|| watches);
+        Ok(tasks)
     }
 
     /// Gives the inboxes the node's handlers, once the node has started. No inbox takes a message before this call.

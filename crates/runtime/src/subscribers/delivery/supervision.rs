@@ -39,9 +39,14 @@ impl Subscription {
             Box::pin(self.catch_up(commands, work, offset, &Rerun::default())).await?;
         }
 
-        if self.is_paused_by_operator(commands) {
+        // The check of the journal's server may impose a hold. Its wait is limited, so that the node can drain.
+        if commands.pauses.may_be_held() {
+            let checked = commands.pauses.server_checked();
+            let _ = Box::pin(catga_host::timeout(&*commands.node.host, Duration::from_secs(1), checked)).await;
+        }
+        if commands.pauses.may_be_held() || self.is_paused_by_operator(commands) {
             // The length of this wait does not matter: the pause interrupts the subscriber, which ends the wait.
-            let error = WorkError::plain("an operator has paused it");
+            let error = WorkError::plain("it is paused, or the journal may be held");
             let wait = Duration::from_secs(1);
             return Err(DeliveryError::Postponed { error, wait, has_called: false });
         }

@@ -3,13 +3,13 @@
 //! The program's tables then lack rows whose sagas are in the journal, and their sequences repeat numbers. A new row
 //! could get the key `order-11` of a lost row, be taken for a retry of that row's ended saga, and begin no saga.
 //!
-//! The journal records what the inbox has seen of its database. A node compares that at its start, and the inbox each
-//! time that it has connected:
+//! The journal records what the inbox has seen of its database. A node compares that at its start, the inbox each time
+//! that it has connected, and a [task](crate::command::hold::database_watch) while it has no connection:
 //!
 //! | what differs | after |
 //! |---|---|
 //! | the identity of the table | a restored dump, or a copy |
-//! | the last acknowledged row, or the newest step, is missing | a failover with a loss, or an older disk |
+//! | one of the last acknowledged rows, or the newest step, is missing | a failover with a loss, or an older disk |
 //! | the note of the last write-back | the same, if the database stores the journal too |
 
 use std::convert::Infallible;
@@ -24,6 +24,7 @@ use prost::Message;
 use tokio::sync::{Notify, watch};
 
 use super::Inbox;
+use super::intake::InboxTarget;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::hold::{self, DATABASE_ADVICE};
@@ -32,8 +33,14 @@ use crate::command::stored::{encode, read};
 /// The key of a [`Seen`] is this prefix, followed by the name of the inbox.
 const PREFIX: &str = "catga.agenda/inbox-hold/";
 
-/// How long a starting node waits for the database. Without an answer it starts, and leaves the check to the inbox.
-const START_WAIT: Duration = Duration::from_secs(5);
+/// How long a starting node, a job or a step waits for the database. Without an answer it goes on.
+const ANSWER_WAIT: Duration = Duration::from_secs(5);
+
+/// How long a check without a connection of the inbox counts. Each opens a connection.
+const ANSWERED_VALIDITY: Duration = Duration::from_secs(1);
+
+/// The same if the database has not answered, and may be back at any moment.
+const UNANSWERED_VALIDITY: Duration = Duration::from_millis(100);
 
 /// The shortest time between two effects that record an acknowledgement or a step.
 const RECORD_INTERVAL: Duration = Duration::from_secs(1);
@@ -56,9 +63,9 @@ struct Seen {
     /// The offset of the latest hold before this was seen. The `resume` of a later hold accepts the database as it is.
     #[prost(uint64, tag = "5")]
     after_hold: u64,
-    /// See [`Consumer::newest_step`].
+    /// See [`Consumer::last_seen`].
     #[prost(string, tag = "6")]
-    step: String,
+    last_seen: String,
 }
 
 /// The check of one inbox. It outlasts its connections.
@@ -69,30 +76,54 @@ pub(super) struct DatabaseCheck<'a> {
     /// The highest receipt in this process, which the journal may not have yet.
     receipt: AtomicU64,
     has_new_receipt: Notify,
-    /// The newest step of the last connection that has passed the check.
-    newest_step: Mutex<watch::Sender<String>>,
+    /// What the last connection that has passed the check has seen.
+    last_seen: Mutex<watch::Sender<String>>,
 }
 
 impl Inbox {
-    /// Makes the check of a starting node, if the source is a database.
-    pub(crate) async fn check_database(&self, commands: &Commands) -> Result<(), Fault> {
-        let Source::Queue(queue) = &self.source else { return Ok(()) };
-        let Some(table) = queue.command_table() else { return Ok(()) };
+    /// Makes a check without a connection of the inbox, if the source is a database. False if that did not answer.
+    pub(crate) async fn check_database(&self, commands: &Commands) -> Result<bool, Fault> {
+        let Source::Queue(queue) = &self.source else { return Ok(true) };
+        let Some(table) = queue.command_table() else { return Ok(true) };
         let check = DatabaseCheck::new(commands, table, self.name);
-        let Some(seen) = check.seen().await? else { return Ok(()) };
+        commands.pauses.refresh(&commands.node).await?;
+        let Some(seen) = check.seen().await? else { return Ok(true) };
         if commands.pauses.is_held() || !commands.ids.has_session() {
-            return Ok(());
+            return Ok(true);
         }
 
         let mut consumer = self.consumer();
         consumer.incarnation = commands.node.journal.incarnation();
-        let found = table.history(&consumer, seen.receipt, &seen.step);
-        if let Ok(Ok(found)) = timeout(&*commands.node.host, START_WAIT, found).await
-            && !seen.is_continued_by(&found)
-        {
+        let found = table.history(&consumer, seen.receipt, &seen.last_seen);
+        let Ok(Ok(found)) = timeout(&*commands.node.host, ANSWER_WAIT, found).await else {
+            return Ok(false);
+        };
+        // Meanwhile, another check may have held the journal for the same cause.
+        if !seen.is_continued_by(&found) && check.seen().await?.is_some() {
             check.hold(self.name).await?;
         }
-        Ok(())
+        Ok(true)
+    }
+}
+
+impl InboxTarget {
+    /// Makes each check of the database for which work waits. Never ends.
+    pub(crate) async fn keep_checking(&self, commands: &Commands) {
+        let Some(watch) = &self.database else { return };
+        let host = &*commands.node.host;
+        loop {
+            watch.until_wanted().await;
+            let has_answered = loop {
+                match self.inbox.check_database(commands).await {
+                    Ok(has_answered) => break has_answered,
+                    Err(fault) => tracing::debug!(%fault, "cannot check the database of an inbox; trying again"),
+                }
+                host.sleep(UNANSWERED_VALIDITY).await;
+            };
+            watch.checked();
+            let validity = if has_answered { ANSWERED_VALIDITY } else { UNANSWERED_VALIDITY };
+            host.sleep(validity).await;
+        }
     }
 }
 
@@ -101,7 +132,7 @@ impl Seen {
         // A journal that was restored from a backup gets a new table, without the note of the former one.
         let has_same_note = found.write_back.is_empty() || found.write_back == self.write_back;
         let is_same_table = self.identity.is_empty() || self.identity == found.identity;
-        !self.is_held && has_same_note && is_same_table && !found.lacks_receipt
+        !self.is_held && has_same_note && is_same_table && !found.lacks_commits
     }
 }
 
@@ -114,7 +145,7 @@ impl<'a> DatabaseCheck<'a> {
             key,
             receipt: AtomicU64::new(0),
             has_new_receipt: Notify::new(),
-            newest_step: Mutex::default(),
+            last_seen: Mutex::default(),
         }
     }
 
@@ -134,19 +165,19 @@ impl<'a> DatabaseCheck<'a> {
 
         let after_hold = pauses.hold.lock().imposed_at.0;
         if let Some(seen) = self.seen().await.map_err(Unavailable::new)? {
-            let found = self.table.history(consumer, seen.receipt, &seen.step).await?;
+            let found = self.table.history(consumer, seen.receipt, &seen.last_seen).await?;
             if !seen.is_continued_by(&found) {
                 self.hold(consumer.inbox).await.map_err(Unavailable::new)?;
                 return Err(held());
             }
             if seen.identity == found.identity {
-                *self.newest_step.lock() = consumer.newest_step.clone();
+                *self.last_seen.lock() = consumer.last_seen.clone();
                 return Ok(());
             }
         }
 
         self.receipt.store(0, Ordering::Relaxed);
-        *self.newest_step.lock() = consumer.newest_step.clone();
+        *self.last_seen.lock() = consumer.last_seen.clone();
         let TableHistory { identity, write_back, .. } = self.table.history(consumer, 0, "").await?;
         let seen = Seen { write_back, identity, after_hold, ..Seen::default() };
         let mut writes = Writes::default();
@@ -161,7 +192,7 @@ impl<'a> DatabaseCheck<'a> {
         }
     }
 
-    /// Records the highest receipt and the newest step whenever they have changed.
+    /// Records the highest receipt and what was last seen whenever they have changed.
     pub(super) async fn keep_recording(&self) -> Infallible {
         let host = &*self.commands.node.host;
         loop {
@@ -173,7 +204,7 @@ impl<'a> DatabaseCheck<'a> {
         }
     }
 
-    /// Records the highest receipt and the newest step, if the journal lacks one. True if it did.
+    /// Records the highest receipt and what was last seen, if the journal lacks one. True if it did.
     pub(super) async fn record_news(&self) -> Result<bool, Fault> {
         let has_news = self.stored().await?.is_some_and(|(_, seen)| self.updated(&seen) != seen);
         if has_news {
@@ -186,9 +217,9 @@ impl<'a> DatabaseCheck<'a> {
     fn updated(&self, seen: &Seen) -> Seen {
         let mut seen = seen.clone();
         seen.receipt = seen.receipt.max(self.receipt.load(Ordering::Relaxed));
-        let step = self.newest_step.lock().borrow().clone();
-        if !step.is_empty() {
-            seen.step = step;
+        let last_seen = self.last_seen.lock().borrow().clone();
+        if !last_seen.is_empty() {
+            seen.last_seen = last_seen;
         }
         seen
     }
@@ -237,7 +268,7 @@ mod tests {
         assert_eq!(&encode(&former)[..], b"\x01\x0a\x02at\x10\x01");
         let seen = Seen { identity: "db".to_owned(), receipt: 7, after_hold: 9, ..Seen::default() };
         assert_eq!(&encode(&seen)[..], b"\x01\x1a\x02db\x20\x07\x28\x09");
-        let with_step = Seen { step: "7 61".to_owned(), ..Seen::default() };
+        let with_step = Seen { last_seen: "7 61".to_owned(), ..Seen::default() };
         assert_eq!(&encode(&with_step)[..], b"\x01\x32\x047 61");
     }
 }

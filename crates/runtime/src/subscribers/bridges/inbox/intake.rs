@@ -22,6 +22,7 @@ use super::table_intake::TakeTable;
 use crate::base::race::race;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::catalog::Handlers;
+use crate::command::hold::database_watch::DatabaseWatch;
 use crate::subscribers::SIGNALLED;
 use crate::subscribers::bridges::monitor::{BridgeMonitor, Lane};
 
@@ -38,6 +39,8 @@ pub(crate) struct InboxTarget {
     pub(super) report_backlog: ReportBacklog,
     /// The names that the inbox has had before or after a rename. The ids that they have remembered still count.
     pub(crate) other_names: Mutex<Vec<String>>,
+    /// Set if the source is the program's own database.
+    pub(crate) database: Option<Arc<DatabaseWatch>>,
 }
 
 /// Takes the messages of an inbox while this node owns it.
@@ -61,6 +64,7 @@ pub(super) enum Interruption {
 impl InboxTarget {
     pub(crate) fn new(inbox: Inbox) -> Self {
         Self {
+            database: inbox.is_own_database.then(Arc::default),
             inbox,
             handlers: SetOnce::new(),
             monitor: BridgeMonitor::default(),

@@ -42,7 +42,7 @@ const CLEANING_INTERVAL: Duration = Duration::from_hours(1);
 /// The wait after a failed cleaning. It is long, since each cleaning reads all open jobs.
 const CLEANING_RETRY: Duration = Duration::from_secs(60);
 
-/// How long an inbox that stops waits for the journal to record its last acknowledgement.
+/// How long an inbox that loses its connection or stops waits for the journal to record its last acknowledgement.
 const FINISH_WAIT: Duration = Duration::from_secs(1);
 
 /// Creates and runs a [`TableIntake`]. The node's builder supplies this function and sets [`TableIntake::open_for`] in
@@ -80,10 +80,6 @@ impl TableIntake<'_> {
                 break;
             }
         }
-        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await
-        {
-            tracing::debug!(%fault, inbox, "cannot record the last acknowledgement");
-        }
     }
 
     /// Connects once, and takes rows until an interruption.
@@ -112,11 +108,16 @@ impl TableIntake<'_> {
         // Check for a restore of the database only after connecting, so that none is missed in between.
         let rows = connection.open(self.table.rows(&consumer)).await?;
         connection.open(Box::pin(check.run(&consumer))).await?;
+        let _connected = self.intake.target.database.as_ref().map(|watch| watch.connected());
 
         let report = report_waiting_rows(&commands.node, self.table, &consumer);
         let maintenance = race(race(self.keep_clean(&consumer), report), check.keep_recording());
         // The maintenance never ends, so the race always ends with the result of `take_rows`.
         let Err(result) = race(self.take_rows(connection, check, rows), maintenance).await;
+        // The checks without a connection see only what the journal has.
+        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await {
+            tracing::debug!(%fault, inbox = consumer.inbox, "cannot record the last acknowledgement");
+        }
         result
     }
 

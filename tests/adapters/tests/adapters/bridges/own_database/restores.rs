@@ -341,6 +341,64 @@ async fn a_running_saga_begins_no_step_after_its_rows_are_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_saga_on_a_disk_begins_no_step_after_a_restore_that_its_inbox_has_not_seen() {
+    let db = Database::start().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let warehouse = Arc::<Warehouse>::default();
+    let shop = Shop(warehouse.clone());
+    let builder = ledger().service(|_| shop).take(db.inbox().command::<Fulfil>());
+    let node = builder.data_dir(dir.path().join("data")).start().await.expect("it starts");
+    db.run(DUMP).await;
+    db.run("select catga.send('order.fulfil', 'order-1', '{}')").await;
+    WAIT.until("it packs", || warehouse.is_packing.load(Ordering::SeqCst)).await;
+    db.wait_until_taken().await;
+
+    // The inbox cannot connect again, as during its backoff.
+    db.run(
+        "create sequence claims;
+         create or replace function catga.claim(
+             _inbox text, _is_default boolean, _journal bigint, _formers bigint[], _ends bigint[]
+         ) returns void language plpgsql as $$ begin perform nextval('claims'); raise 'not now'; end $$;
+         delete from catga.inboxes",
+    )
+    .await;
+    db.wait_until("select is_called from claims", "t").await;
+    db.run(RESTORE).await;
+    warehouse.packed.set(()).expect("set once");
+    WAIT.until("it is held", || is_degraded_by(&node, HELD)).await;
+    node.send(book("a", 1)).await.expect("commands are served");
+    assert!(!warehouse.is_shipped.load(Ordering::SeqCst));
+
+    node.resume_restored().await.expect("resumed");
+    WAIT.until("it ships", || warehouse.is_shipped.load(Ordering::SeqCst)).await;
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_that_has_lost_only_an_acknowledgement_holds_nothing() {
+    let db = Database::start().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let start = async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+    let node = start().await;
+    for number in [1, 2] {
+        db.run(&super::books(number, number)).await;
+        db.wait_until_taken().await;
+    }
+    node.shutdown().await;
+
+    db.run(
+        "with lost as (delete from catga.taken where n = 2 returning n, id, name, key, body)
+         insert into catga.commands select * from lost",
+    )
+    .await;
+    let node = start().await;
+    assert!(!is_degraded_by(&node, HELD));
+    db.wait_until_taken().await;
+    assert_eq!(numbers(&node).await, [1, 2]);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failover_without_loss_and_a_rollout_hold_nothing() {
     let mut servers = catga_servers::PostgresPair::start(&[]).expect("two servers");
     let url = format!("{}?target_session_attrs=read-write", servers.url());
