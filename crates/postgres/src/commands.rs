@@ -120,7 +120,9 @@ impl CommandTable for PostgresCommands {
         receipt: u64,
         last_seen: &'a str,
     ) -> BoxFuture<'a, Result<TableHistory, Unavailable>> {
-        Box::pin(async move { Table::connect(self, consumer).await?.history(receipt, last_seen).await })
+        Box::pin(
+            async move { Table::connect(self, consumer).await?.history(receipt, last_seen).await },
+        )
     }
 }
 

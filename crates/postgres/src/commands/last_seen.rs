@@ -16,7 +16,8 @@ const ROWS_MAX: usize = 16;
 
 /// The SQL expression that identifies the newest step: its time in microseconds, and its key in hexadecimal digits if
 /// `undo` may still change that time. It is null if there is no step.
-pub(super) const NEWEST_STEP: &str = "(select concat((extract(epoch from at) * 1000000)::bigint, ' ',
+pub(super) const NEWEST_STEP: &str =
+    "(select concat((extract(epoch from at) * 1000000)::bigint, ' ',
         case when state = 'done' then encode(convert_to(key, 'UTF8'), 'hex') end)
     from catga.steps where at < 'infinity' and at > 'epoch' order by at desc limit 1)";
 
@@ -50,7 +51,8 @@ impl fmt::Display for LastSeen {
 /// A lost acknowledgement does no harm if its rows are still there: the journal takes them for duplicates.
 pub(super) fn lacks_commits(inbox: &str, receipt: u64, seen: &str) -> String {
     let seen = quoted(seen, '\'');
-    let time = |micros: &str| format!("(timestamptz 'epoch' + {micros} * interval '1 microsecond')");
+    let time =
+        |micros: &str| format!("(timestamptz 'epoch' + {micros} * interval '1 microsecond')");
 
     let step = format!("split_part({seen}, chr(10), 1)");
     let step_at = time(&format!("nullif(split_part({step}, ' ', 1), '')::bigint"));

@@ -48,7 +48,13 @@ impl Poller {
         table.server.clone().thread.spawn(async move {
             // The receiver outlives the error, so that the inbox gets that before any closed channel.
             let (tx, mut rx) = mpsc::channel(HELD_ROWS_MAX);
-            let mut poller = Self { table, held: HashMap::new(), rows, last_seen: LastSeen::default(), reported };
+            let mut poller = Self {
+                table,
+                held: HashMap::new(),
+                rows,
+                last_seen: LastSeen::default(),
+                reported,
+            };
             if let Err(error) = poller.run(&tx, &mut rx).await {
                 let _ = poller.rows.send(Err(error)).await;
             }

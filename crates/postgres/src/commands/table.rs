@@ -192,7 +192,11 @@ impl Table {
     }
 
     /// A receipt is the time of rows in `catga.taken`, in microseconds.
-    pub(super) async fn history(&self, receipt: u64, seen: &str) -> Result<TableHistory, Unavailable> {
+    pub(super) async fn history(
+        &self,
+        receipt: u64,
+        seen: &str,
+    ) -> Result<TableHistory, Unavailable> {
         // A database that is being restored may have no tables yet.
         if self.value("select to_regclass('catga.taken')").await?.is_none() {
             return Ok(TableHistory { lacks_commits: true, ..TableHistory::default() });

@@ -215,7 +215,8 @@ impl PauseGate {
     /// Work that keeps failing is retried for `limits.retry_period`, and that period restarts when a pause ends.
     pub(crate) fn unpaused_for(&self, kind: Pausable, name: &str, now_ms: u64) -> Duration {
         let record = &self.known.lock().record;
-        let pause_ended_ms = record.last(kind, name).map_or(0, |pause| pause.resumed_ms.unwrap_or(now_ms));
+        let pause_ended_ms =
+            record.last(kind, name).map_or(0, |pause| pause.resumed_ms.unwrap_or(now_ms));
         let ended_ms = pause_ended_ms.max(self.hold_ended_ms.load(Ordering::Acquire));
         if ended_ms == 0 {
             return Duration::MAX;

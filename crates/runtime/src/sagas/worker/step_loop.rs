@@ -100,7 +100,9 @@ impl Worker<'_> {
             // `is_draining` is read only once. If a drain began between two reads, the worker would wait for attempts
             // that it has never started.
             // A hold begins no attempt either, and `resume` finds the saga by its pointers.
-            let is_draining = !scheduler.has_checked_databases().await || scheduler.is_journal_held().await? || scheduler.is_draining();
+            let is_draining = !scheduler.has_checked_databases().await
+                || scheduler.is_journal_held().await?
+                || scheduler.is_draining();
             let has_new_pointers = !self.mailbox.is_empty();
             let machine = self.machine();
 

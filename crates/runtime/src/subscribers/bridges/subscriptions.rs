@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use catga_host::BoxFuture;
 use catga_core::{Each, Fault, OnFailure};
+use catga_host::BoxFuture;
 
 use super::inbox::failed_message::FAILED;
 use super::{InboxTarget, OutboxTarget};
@@ -37,7 +37,10 @@ impl Subscription {
 
 impl Subscriptions {
     /// Holds the journal if the database of an inbox has gone back. Returns a task for the later checks of each.
-    pub(crate) async fn check_databases(&self, commands: &Arc<Commands>) -> Result<Vec<BoxFuture<'static, ()>>, Fault> {
+    pub(crate) async fn check_databases(
+        &self,
+        commands: &Arc<Commands>,
+    ) -> Result<Vec<BoxFuture<'static, ()>>, Fault> {
         let mut watches = Vec::new();
         let mut tasks = Vec::<BoxFuture<'static, ()>>::new();
         for subscription in &self.all {

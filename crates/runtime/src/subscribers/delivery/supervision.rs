@@ -42,7 +42,12 @@ impl Subscription {
         // The check of the journal's server may impose a hold. Its wait is limited, so that the node can drain.
         if commands.pauses.may_be_held() {
             let checked = commands.pauses.server_checked();
-            let _ = Box::pin(catga_host::timeout(&*commands.node.host, Duration::from_secs(1), checked)).await;
+            let _ = Box::pin(catga_host::timeout(
+                &*commands.node.host,
+                Duration::from_secs(1),
+                checked,
+            ))
+            .await;
         }
         if commands.pauses.may_be_held() || self.is_paused_by_operator(commands) {
             // The length of this wait does not matter: the pause interrupts the subscriber, which ends the wait.

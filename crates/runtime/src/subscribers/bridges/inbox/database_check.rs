@@ -116,7 +116,9 @@ impl InboxTarget {
             let has_answered = loop {
                 match self.inbox.check_database(commands).await {
                     Ok(has_answered) => break has_answered,
-                    Err(fault) => tracing::debug!(%fault, "cannot check the database of an inbox; trying again"),
+                    Err(fault) => {
+                        tracing::debug!(%fault, "cannot check the database of an inbox; trying again")
+                    }
                 }
                 host.sleep(UNANSWERED_VALIDITY).await;
             };

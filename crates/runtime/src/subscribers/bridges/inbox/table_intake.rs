@@ -115,7 +115,8 @@ impl TableIntake<'_> {
         // The maintenance never ends, so the race always ends with the result of `take_rows`.
         let Err(result) = race(self.take_rows(connection, check, rows), maintenance).await;
         // The checks without a connection see only what the journal has.
-        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await {
+        if let Ok(Err(fault)) = timeout(self.intake.host(), FINISH_WAIT, check.record_news()).await
+        {
             tracing::debug!(%fault, inbox = consumer.inbox, "cannot record the last acknowledgement");
         }
         result

@@ -378,7 +378,8 @@ async fn a_saga_on_a_disk_begins_no_step_after_a_restore_that_its_inbox_has_not_
 async fn a_database_that_has_lost_only_an_acknowledgement_holds_nothing() {
     let db = Database::start().await;
     let dir = tempfile::tempdir().expect("a directory");
-    let start = async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
+    let start =
+        async || ledger().take(db.inbox()).data_dir(dir.path()).start().await.expect("it starts");
     let node = start().await;
     for number in [1, 2] {
         db.run(&super::books(number, number)).await;
