@@ -283,6 +283,8 @@ fn a_struct_with_flatten() {
     check::<Plain, Flat<Option<Paid>>>(value(), &[]);
     check::<Plain, Flat<BTreeMap<String, Option<u64>>>>(value(), &[]);
     check::<Flat<Paid>, Flat<Lost>>(value(), &["FieldRenamed bonus"]);
+    check::<Flat<Option<Paid>>, Flat<Option<Lost>>>(value(), &["FieldRenamed bonus"]);
+    check::<Flat<Option<Paid>>, Flat<Option<Aliased>>>(value(), &[]);
     check::<Flat<Paid>, NoNote>(value(), &["FieldGone note"]);
     check::<Flat<Tagged<Paid>>, Flat<Tagged<Aliased>>>(value(), &[]);
     check::<Flat<Tagged<Paid>>, Flat<Tagged<Lost>>>(value(), &["FieldRenamed Cash.bonus"]);

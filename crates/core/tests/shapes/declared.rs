@@ -67,3 +67,50 @@ fn a_command_retires_its_own_fields_and_those_of_its_reply() {
     assert_eq!(path(Schema::of_reply::<Pay>()), "bonus");
     assert!(Pay::PAST_REPLIES.is_empty());
 }
+
+#[test]
+fn an_event_shows_the_fields_that_it_omits_beside_a_flatten() {
+    wire! { struct Stamp { by: u8 } }
+
+    #[derive(Event, Serialize, Deserialize)]
+    #[event(name = "noted", ephemeral)]
+    #[serde(rename_all = "camelCase")]
+    struct Old {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        gift_note: Option<String>,
+        #[serde(flatten)]
+        stamp: Stamp,
+    }
+
+    #[derive(Event, Serialize, Deserialize)]
+    #[event(name = "noted", ephemeral)]
+    struct New {
+        #[serde(rename = "card", skip_serializing_if = "Option::is_none")]
+        gift_note: Option<String>,
+        #[serde(flatten)]
+        stamp: Stamp,
+    }
+
+    let found = Schema::of_event::<New>().differences(&Schema::of_event::<Old>().shape());
+    assert_eq!((&*found[0].path, found[0].new_name.as_deref()), ("giftNote", Some("card")));
+}
+
+#[test]
+fn the_variant_of_a_rejection_is_found_beside_a_tag() {
+    #[derive(Command, Serialize, Deserialize)]
+    #[command(name = "book", error = Refused)]
+    struct Book {}
+
+    #[derive(Debug, DomainError, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Refused {
+        Closed,
+        Full { seats: u8 },
+    }
+    catga_core::format_by!(Display for Refused, |_, f| f.write_str("refused"));
+    impl std::error::Error for Refused {}
+
+    let variant = |refused: Refused| Schema::of_rejection::<Book>().variant_of(&encoded::<MessagePack>(&refused));
+    assert_eq!(variant(Refused::Closed).as_deref(), Some("Closed"));
+    assert_eq!(variant(Refused::Full { seats: 2 }).as_deref(), Some("Full"));
+}

@@ -6,6 +6,7 @@
 mod changes;
 mod declared;
 mod fuzz;
+mod lists;
 mod tracing;
 
 use catga::MessagePack;

@@ -11,7 +11,7 @@
 mod payload_schemas;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Format, Request, Schema};
+use catga_core::{DifferenceKind, Fault, FaultCode, Format, Request, Schema, Shape};
 
 pub(crate) use self::payload_schemas::PayloadSchemas;
 use super::stored::StoredCommand;
@@ -70,6 +70,29 @@ impl CommandSchemas {
             None => Ok(()),
             Some(field) => Err(unread_field(name, past, &field)),
         }
+    }
+
+    /// The shape of the command, for [`check_shape`](Self::check_shape).
+    pub(crate) fn stored_shape(&self) -> Bytes {
+        serde_json::to_vec(&self.fields.shape()).unwrap_or_default().into()
+    }
+
+    /// As [`check_whole`](Self::check_whole), for a command of which only the `shape` is stored. Any field may have had
+    /// a value.
+    pub(crate) fn check_shape(&self, version: u32, shape: &[u8]) -> Result<(), Fault> {
+        let name = self.fields.name;
+        if version > self.version {
+            let message = format!("the stored command `{name}` {}", self.too_new(version));
+            return Err(Fault::new(FaultCode::UpgradePending, message));
+        }
+        // The program says by a higher version that the command has changed on purpose.
+        let written = serde_json::from_slice::<Shape>(shape).ok().filter(|_| version == self.version);
+        let Some(written) = written else { return Ok(()) };
+        let differences = self.fields.differences(&written);
+        let gone = differences.iter().find(|difference| {
+            matches!(difference.kind, DifferenceKind::FieldGone | DifferenceKind::FieldRenamed)
+        });
+        gone.map_or(Ok(()), |field| Err(unread_field(name, None, &field.path)))
     }
 
     fn too_new(&self, version: u32) -> String {

@@ -4,6 +4,7 @@ mod added_fields;
 mod added_tags;
 mod command_versions;
 mod downgrades;
+mod dropped_values;
 mod entries;
 mod handler_kinds;
 mod ignored_fields;

@@ -57,8 +57,9 @@ impl Run {
                 if command.payload.len() <= INPUT_BYTES_MAX {
                     plan.input = command.payload.clone();
                 } else {
-                    let order_of = &self.scheduler.catalog.get(&command.name)?.schemas.order;
-                    plan.order = order_of(&command.payload);
+                    let schemas = self.scheduler.catalog.get(&command.name)?.schemas;
+                    plan.order = (schemas.order)(&command.payload);
+                    plan.shape = schemas.stored_shape();
                 }
             }
             // Store the date unchanged, even if it is in the past. The timer then wins against any event that came

@@ -28,6 +28,7 @@ fn fields_of_earlier_releases_keep_their_meaning() {
     let failing = &read::<SagaRecord>(b"\x22\x08\x08\x03\x12\x04\x08\x02\x22\x00").failures[0];
     assert_eq!((failing.step, failing.failures.attempts), (3, 2));
     assert!(read::<Plan>(b"\x70\x01").is_queued);
+    assert_eq!(read::<Plan>(b"\x7a\x02{}").shape, "{}");
     assert!(read::<Failures>(b"\x22\x00\x28\x01").is_by_crash);
     assert!(read::<Blocker>(b"\x78\x01").is_by_crash);
     assert_eq!(read::<Blocker>(b"\x32\x05\x12\x03pay").asked.expect("a plan").operation, "pay");

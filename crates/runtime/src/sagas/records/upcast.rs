@@ -174,6 +174,17 @@ pub(crate) fn check_commands(catalog: &Catalog, history: &RunHistory) -> Result<
     Ok(())
 }
 
+/// Fails if the open `step` has an input that was too large to keep, and this build lacks one of its fields. Call it if
+/// the function asks for another input than the recorded one.
+pub(crate) fn check_large_input(catalog: &Catalog, step: &RecordedStep) -> Result<(), String> {
+    let plan = &step.plan;
+    if plan.shape.is_empty() || !step.is_open() || step.is_input_accepted {
+        return Ok(());
+    }
+    let schemas = catalog.get(&plan.operation)?.schemas;
+    schemas.check_shape(plan.schema, &plan.shape).map_err(|fault| fault.message().to_owned())
+}
+
 /// Fails if this build would drop a value of the result that `saga.run` has recorded for `step`.
 ///
 /// The catalog does not know the Rust type of such a result. It comes from `request`, which has claimed the step.

@@ -33,11 +33,13 @@ enum Way {
     Input,
     Compensation,
     Step,
+    /// A step whose input is too large for its plan.
+    LargeStep,
     /// The result of `saga.run`.
     Call,
 }
 
-const COMMANDS: [Way; 5] = [Way::Send, Way::SendOnce, Way::Input, Way::Compensation, Way::Step];
+const COMMANDS: [Way; 6] = [Way::Send, Way::SendOnce, Way::Input, Way::Compensation, Way::Step, Way::LargeStep];
 
 macro_rules! release {
     ($name:ident, $retired:tt, $($fields:tt)*) => {
@@ -56,6 +58,10 @@ macro_rules! release {
             #[derive(Command, Serialize, Deserialize)]
             #[command(name = "wire", retired = $retired)]
             struct Wire(Refund);
+
+            #[derive(Command, Serialize, Deserialize)]
+            #[command(name = "wire-with-letter", retired = $retired)]
+            struct WireWithLetter(Refund, String);
 
             #[derive(Command, Serialize, Deserialize)]
             #[command(name = "sell")]
@@ -88,6 +94,14 @@ macro_rules! release {
                     Ok(())
                 }
 
+                async fn wire_with_letter(&self, cmd: WireWithLetter) -> Answer<()> {
+                    if !IS_BANK_OPEN.get() {
+                        return Err(Fault::internal("the bank is closed").into());
+                    }
+                    pay(&cmd.0);
+                    Ok(())
+                }
+
                 async fn begin(&self, cmd: Begin, tx: &mut Tx) -> Answer<()> {
                     match cmd.0 {
                         Way::Send => _ = tx.send(refund(cmd.1)).after(DELAY),
@@ -107,6 +121,9 @@ macro_rules! release {
                 async fn sell(&self, cmd: Sell, saga: &Saga) -> Answer<()> {
                     if matches!(cmd.0, Way::Step) {
                         return saga.send(Wire(refund(cmd.1))).named("wire").await;
+                    }
+                    if matches!(cmd.0, Way::LargeStep) {
+                        return saga.send(WireWithLetter(refund(cmd.1), "a".repeat(600))).named("wire").await;
                     }
                     if matches!(cmd.0, Way::Call) {
                         let found = saga.run("find", || async { Answer::<Refund>::Ok(refund(cmd.1)) }).await?;

@@ -29,6 +29,19 @@ release!(new_version; fields { owner: u32, total: u64 };
     items { past_filled!(); });
 release!(version_alone; fields { owner: u32, total: u64 };
     event { name = "wallet.filled", version = 2, stream = Wallet, key = owner });
+release!(past_of_later_version; fields { owner: u32, cents: u64, bonus: Option<u64>, via: Via };
+event { name = "wallet.filled", version = 3, stream = Wallet, key = owner, past = FilledV2 };
+items {
+    #[derive(catga::Past, Deserialize)]
+    #[past(name = "wallet.filled", version = 2)]
+    struct FilledV2 { owner: u32, total: u64 }
+
+    impl From<FilledV2> for Filled {
+        fn from(past: FilledV2) -> Self {
+            Self { owner: past.owner, cents: past.total, bonus: None, via: Via::Card }
+        }
+    }
+});
 release!(new_variant; via { Card, Cash, Voucher });
 release!(catch_all; via { Cash, #[serde(other)] Other });
 release!(renamed_variant; via { Credit, Cash });
@@ -54,6 +67,7 @@ release!(retired_aggregate; coupon { coupon!("voucher", "voucher.issued"); }; bu
 release!(required_in_reply; reply { cents: u64, currency: Option<String>, fills: u32 });
 release!(default_in_reply; reply { cents: u64, currency: Option<String>, #[serde(default)] fills: u32 });
 release!(dropped_in_reply; reply { cents: u64 });
+release!(optional_in_reply; reply { cents: u64, currency: Option<String>, unit: Option<String> });
 release!(renamed_in_reply; reply { cents: u64, unit: Option<String> });
 release!(renamed_required_in_reply; reply { #[serde(rename = "total")] cents: u64, currency: Option<String> });
 release!(retired_in_reply; reply { cents: u64, unit: Option<String> }; command { retired_reply = ["currency"] });
@@ -115,6 +129,7 @@ cases! {
     other_type: Refused("`#[past(name = \"wallet.filled\", version = 1)]` as its `past`"),
     new_version: RunsForward(1100),
     version_alone: Refused("the stored events `wallet.filled` version 1 have the field `cents`"),
+    past_of_later_version: RunsForward(1100),
     new_variant: Runs(1100),
     renamed_variant: Refused("keep its stored name with `#[serde(rename = \"Card\")]`"),
     catch_all: Refused("the variant `via.Card`"),
@@ -134,6 +149,7 @@ cases! {
     required_in_reply: Refused("the stored replies of `wallet.fill` version 1 may lack the field `fills`"),
     default_in_reply: Runs(1100),
     dropped_in_reply: Runs(1100),
+    optional_in_reply: Runs(1100),
     renamed_in_reply: Refused("add `#[command(retired_reply = [\"currency\"])]`"),
     renamed_required_in_reply: Refused("to `total`, keep its stored name with `#[serde(rename = \"cents\")]`"),
     retired_in_reply: Runs(1100),
@@ -222,6 +238,39 @@ fn a_former_release_drops_no_value_of_a_retried_reply() {
         let node = start(first::builder()).await.expect("it starts");
         assert_eq!(first::fill(&node, 3, "later").await, Err(Some(FaultCode::UpgradePending)));
         assert_eq!(first::fill(&node, 1, "first").await, Ok(550));
+    });
+}
+
+#[test]
+fn a_reply_may_lose_a_field_in_another_release_than_it_gains_one() {
+    let between: [(fn() -> Builder, Fill); 2] =
+        [(optional_in_reply::builder, optional_in_reply::fill), (dropped_in_reply::builder, dropped_in_reply::fill)];
+    for (builder, fill) in between {
+        catga_testkit::run(1, async |host| {
+            let start = |builder: Builder| builder.host(host.clone()).data_dir("/data").start();
+            let node = start(first::builder()).await.expect("it starts");
+            wallets::store_data(&node).await;
+            node.shutdown().await;
+            let node = start(builder()).await.expect("it starts");
+            assert_eq!(fill(&node, 1, "second").await, Ok(1100));
+            node.shutdown().await;
+
+            let node = start(renamed_in_reply::builder()).await.expect("it is no rename");
+            assert_eq!(renamed_in_reply::fill(&node, 1, "first").await, Ok(550));
+            assert_eq!(renamed_in_reply::fill(&node, 1, "second").await, Ok(1100));
+        });
+    }
+}
+
+#[test]
+fn an_event_that_is_published_encoded_has_an_entry() {
+    catga_testkit::run(1, async |host| {
+        let start = |builder: Builder| builder.host(host.clone()).data_dir("/data").start();
+        let node = start(first::builder()).await.expect("it starts");
+        let (event, _) = catga_core::new_event(&wallets::filled::<first::Filled>(1)).expect("encoded");
+        node.publish_encoded(event).await.expect("recorded");
+        node.shutdown().await;
+        start(renamed_field::builder()).await.map(drop).expect_err("refused");
     });
 }
 

@@ -205,6 +205,27 @@ fn message_with_an_unknown_field_waits_until_the_inbox_ignores_it() {
 }
 
 #[test]
+fn map_that_only_decodes_a_command_drops_no_value() {
+    catga_testkit::run(2, async |host| {
+        let cents = Cents::default();
+        let queue = MemoryBroker::new().queue("in");
+        let inbox = || Inbox::new(IN, queue.clone()).map(|message| Ok(Some(message.json::<Charge>()?)));
+        for (id, kind, amount) in [("1", "bank.notice", 4), ("2", "charge", 5)] {
+            let mut typed = message(id, &json!({ "amount": amount, "discount": 2 }));
+            typed.attributes.insert("type".to_owned(), kind.to_owned());
+            queue.push(typed);
+        }
+        let node = run(&host, payments(&cents, inbox())).await;
+        wait_until(&node, "it names the field", async || is_degraded_by(&node, "`discount`")).await;
+        assert_eq!(*cents.lock(), [4]);
+        node.shutdown().await;
+
+        let _node = run(&host, payments(&cents, inbox().ignore_unknown_fields())).await;
+        assert_eq!(*cents.lock(), [4, 5]);
+    });
+}
+
+#[test]
 fn message_of_a_higher_version_waits_and_is_not_overtaken() {
     catga_testkit::run(4, async |host| {
         let cents = Cents::default();

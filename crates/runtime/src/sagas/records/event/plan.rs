@@ -62,6 +62,9 @@ pub(crate) struct Plan {
     /// does not apply until the step is planned again without this flag.
     #[prost(bool, tag = "14")]
     pub(crate) is_queued: bool,
+    /// For a command that is too large for `input`, the shape of its type as JSON. It shows a field that a replay lacks.
+    #[prost(bytes = "bytes", tag = "15")]
+    pub(crate) shape: Bytes,
 }
 
 /// What a step does.

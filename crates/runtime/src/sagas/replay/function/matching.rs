@@ -23,7 +23,7 @@ use super::mismatches::check_message;
 use super::{Claim, Function};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;
-use crate::sagas::records::upcast::{check_call, check_event};
+use crate::sagas::records::upcast::{check_call, check_event, check_large_input};
 use crate::sagas::replay::stand_ins::{PlanBatch, ReplayProgress};
 use crate::sagas::replay::unclaimed::{Likeness, has_same_kind};
 
@@ -231,6 +231,7 @@ impl Function {
         if matches!(request.action, Action::Call) {
             self.changed_inputs.note_call(&request, number, plan);
         } else if plan.digest != request.digest {
+            check_large_input(self.catalog(), history.step(number)).map_err(Blocker::by_code)?;
             self.changed_inputs.note(&request, number, self.unclaimed.digests(number));
         }
         check_event(self.catalog(), history.step(number), &request).map_err(Blocker::by_code)?;
