@@ -110,7 +110,9 @@ fn the_variant_of_a_rejection_is_found_beside_a_tag() {
     catga_core::format_by!(Display for Refused, |_, f| f.write_str("refused"));
     impl std::error::Error for Refused {}
 
-    let variant = |refused: Refused| Schema::of_rejection::<Book>().variant_of(&encoded::<MessagePack>(&refused));
+    let variant = |refused: Refused| {
+        Schema::of_rejection::<Book>().variant_of(&encoded::<MessagePack>(&refused))
+    };
     assert_eq!(variant(Refused::Closed).as_deref(), Some("Closed"));
     assert_eq!(variant(Refused::Full { seats: 2 }).as_deref(), Some("Full"));
 }

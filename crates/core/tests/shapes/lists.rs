@@ -46,17 +46,26 @@ fn a_set_in_a_past_schema_is_seen() {
     struct Former {
         items: BTreeSet<u8>,
     }
-    assert_eq!(differences(&Shape::of_past::<Former>(), &shape::<Holder<Vec<u8>>>(), &[]), ["TypeChanged items"]);
+    assert_eq!(
+        differences(&Shape::of_past::<Former>(), &shape::<Holder<Vec<u8>>>(), &[]),
+        ["TypeChanged items"]
+    );
 }
 
 #[test]
 fn a_list_that_was_stored_without_its_kind_fits_each_kind() {
     let former = r#"{"root":1,"nodes":[{"unsigned":8},{"list":0}]}"#;
     let former: Shape = Json::decode(former.as_bytes()).expect("a shape");
-    for (reader, kind) in [(shape::<Vec<u8>>(), "plain"), (shape::<BTreeSet<u8>>(), "set"), (shape::<CString>(), "bytes")] {
+    for (reader, kind) in [
+        (shape::<Vec<u8>>(), "plain"),
+        (shape::<BTreeSet<u8>>(), "set"),
+        (shape::<CString>(), "bytes"),
+    ] {
         assert_eq!(differences(&reader, &former, &[]), NONE);
         // Earlier versions of Catga know no further kind of node.
-        let form = format!(r#"{{"root":1,"nodes":[{{"unsigned":8}},{{"list":0}}],"lists":{{"1":"{kind}"}}}}"#);
+        let form = format!(
+            r#"{{"root":1,"nodes":[{{"unsigned":8}},{{"list":0}}],"lists":{{"1":"{kind}"}}}}"#
+        );
         assert_eq!(String::from_utf8_lossy(&encoded::<Json>(&reader)), form);
     }
 }

@@ -175,10 +175,13 @@ fn the_copy_stops_before_a_value_that_the_importer_would_drop() {
     catga_testkit::run(1, async |host| {
         let start = |builder: Builder, dir: &str| builder.host(host.clone()).data_dir(dir).start();
         let calls = MemoryCalls::new();
-        let export = Export::new().events::<(grown::Noted,)>().caller("shop").over(calls.of("post"));
+        let export =
+            Export::new().events::<(grown::Noted,)>().caller("shop").over(calls.of("post"));
         let post = start(grown::builder().export(export), "/post").await.expect("it starts");
         grown::note(&post, 1, &[]).await;
-        let copies = async |shop: &Node| shop.events().named("parcel.noted").page(9).await.expect("a page").events.len();
+        let copies = async |shop: &Node| {
+            shop.events().named("parcel.noted").page(9).await.expect("a page").events.len()
+        };
 
         let shop = start(first::importer(&calls), "/shop").await.expect("it starts");
         host.sleep(Duration::from_secs(300)).await;

@@ -39,7 +39,8 @@ enum Way {
     Call,
 }
 
-const COMMANDS: [Way; 6] = [Way::Send, Way::SendOnce, Way::Input, Way::Compensation, Way::Step, Way::LargeStep];
+const COMMANDS: [Way; 6] =
+    [Way::Send, Way::SendOnce, Way::Input, Way::Compensation, Way::Step, Way::LargeStep];
 
 macro_rules! release {
     ($name:ident, $retired:tt, $($fields:tt)*) => {

@@ -243,8 +243,10 @@ fn a_former_release_drops_no_value_of_a_retried_reply() {
 
 #[test]
 fn a_reply_may_lose_a_field_in_another_release_than_it_gains_one() {
-    let between: [(fn() -> Builder, Fill); 2] =
-        [(optional_in_reply::builder, optional_in_reply::fill), (dropped_in_reply::builder, dropped_in_reply::fill)];
+    let between: [(fn() -> Builder, Fill); 2] = [
+        (optional_in_reply::builder, optional_in_reply::fill),
+        (dropped_in_reply::builder, dropped_in_reply::fill),
+    ];
     for (builder, fill) in between {
         catga_testkit::run(1, async |host| {
             let start = |builder: Builder| builder.host(host.clone()).data_dir("/data").start();
@@ -267,7 +269,8 @@ fn an_event_that_is_published_encoded_has_an_entry() {
     catga_testkit::run(1, async |host| {
         let start = |builder: Builder| builder.host(host.clone()).data_dir("/data").start();
         let node = start(first::builder()).await.expect("it starts");
-        let (event, _) = catga_core::new_event(&wallets::filled::<first::Filled>(1)).expect("encoded");
+        let (event, _) =
+            catga_core::new_event(&wallets::filled::<first::Filled>(1)).expect("encoded");
         node.publish_encoded(event).await.expect("recorded");
         node.shutdown().await;
         start(renamed_field::builder()).await.map(drop).expect_err("refused");

@@ -209,7 +209,8 @@ fn map_that_only_decodes_a_command_drops_no_value() {
     catga_testkit::run(2, async |host| {
         let cents = Cents::default();
         let queue = MemoryBroker::new().queue("in");
-        let inbox = || Inbox::new(IN, queue.clone()).map(|message| Ok(Some(message.json::<Charge>()?)));
+        let inbox =
+            || Inbox::new(IN, queue.clone()).map(|message| Ok(Some(message.json::<Charge>()?)));
         for (id, kind, amount) in [("1", "bank.notice", 4), ("2", "charge", 5)] {
             let mut typed = message(id, &json!({ "amount": amount, "discount": 2 }));
             typed.attributes.insert("type".to_owned(), kind.to_owned());
