@@ -31,8 +31,8 @@ pub(crate) async fn inspect(
     let stored = result
         .await
         .map_err(|_| TableError::Unavailable(format!("its thread has ended: {ended:?}")))??;
-    if stored.iter().any(|stored| stored.version != table.definition.version) {
-        table.provenance.note_former();
+    for former in stored.iter().filter(|stored| stored.version != table.definition.version) {
+        table.provenance.note_former(former.version);
     }
     Ok(())
 }
