@@ -8,7 +8,7 @@ use bytes::Bytes;
 use catga_core::{Fault, FaultCode};
 
 use super::SendRecord;
-use super::saga_start::begin_by_send;
+use super::saga_start::{SagaStart, begin_by_send};
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
 use crate::command::admission::PayloadHashes;
@@ -59,7 +59,11 @@ pub(crate) async fn answer(
     let mut said = Said::Reply(Bytes::new());
     let mut offset = node.journal.applied().get();
     match saga_start {
-        Ok(Some(writes)) => {
+        Ok(Some(SagaStart { writes, key })) => {
+            if key.is_some() {
+                call.key = key;
+                call.hashes = PayloadHashes::of_saga(call.id);
+            }
             // Each failure becomes `in-doubt`. The caller then asks again at once, and joins the saga if it has begun
             // meanwhile.
             let appended = commands.committer.append_writes(&mut call, writes, &context).await;
