@@ -109,7 +109,7 @@ fn jetstream_serves_while_one_of_three_servers_is_down() {
         let mut cluster = NatsCluster::start("jetstream { sync_interval: always }").expect("NATS");
         let nats = Nats::new(cluster.urls()).monitor(cluster.monitor_urls());
         let kill_leader = || {
-            let leader = cluster.stream_leader("CATGA_shop").expect("a leader");
+            let leader = cluster.stream_leader("CATGA_shop_").expect("a leader");
             cluster.servers[leader].kill().expect("killed");
         };
         Shop::new(nats.app("shop")).fail_over_and_roll_out(kill_leader).await;
