@@ -80,6 +80,9 @@ pub enum ServeError {
         "the variable {0} is blank, so the server would admit all clients: set a value, or unset it"
     )]
     BlankVariable(String),
+    /// This variable is meant to be `BACKUP_DIR`, and the node has no backups.
+    #[error("the variable {0} has no effect, so the node would have no backups: name it BACKUP_DIR, or unset it")]
+    MisspelledBackupDir(String),
     /// The server would open its routes to other machines, and has neither callers nor `Routes::public`.
     #[error("{0}")]
     Exposed(String),

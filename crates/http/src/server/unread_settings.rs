@@ -72,6 +72,13 @@ fn check_without_config(node: &Node) -> Result<(), ServeError> {
     unread.extend(names().filter(|name| visible_name(name) == "CATGA_CONFIG"));
 
     let settings = SETTINGS.read(&Environment::of_process());
+    if !settings.backup.dir.is_set()
+        && node.scheduled_backups().is_none()
+        && let Some(name) = names().find(|name| name != "BACKUP_DIR" && folded_name(name) == "backupdir")
+        && !name.contains("__")
+    {
+        return Err(ServeError::MisspelledBackupDir(name));
+    }
     if let Ok(Some(given)) = settings.node.data_dir.get()
         && !has_data_in(node, &given)
     {

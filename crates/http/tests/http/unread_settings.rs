@@ -107,6 +107,13 @@ fn a_deployment_without_a_data_directory_does_not_serve() {
 }
 
 #[test]
+fn a_misspelled_directory_of_backups_stops_a_server_without_a_configuration() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = run_in(dir.path(), &[("BACKUPDIR", "backups")]);
+    assert!(log.contains("name it BACKUP_DIR") && !log.contains("serving"), "{log}");
+}
+
+#[test]
 fn a_replica_with_a_secret_and_no_members_begins_no_journal_of_its_own() {
     let dir = tempfile::tempdir().expect("a directory");
     let secret = ("CLUSTER_SECRET", "known to all of its members");

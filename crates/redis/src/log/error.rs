@@ -18,7 +18,7 @@ const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failu
 pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> StoreFailure {
     let (code, why) = (error.code().unwrap_or_default(), reason(error));
     StoreFailure::Rejected(match code {
-        "NOTAPE" => StoreError::Missing(format!("Redis at {location} has no stream {why}")),
+        "NOTAPE" => lost_stream(location, &why),
         "WRONGTYPE" => not_a_journal(location, names),
         "NOAUTH" => wrong_login(location, "it requires a password"),
         _ if code == "NOPERM" || DENIED_IN_SCRIPT.iter().any(|text| why.contains(text)) => {
@@ -100,5 +100,13 @@ fn wrong_login(location: &Location, why: &str) -> StoreError {
     StoreError::Unusable(format!(
         "Redis at {location} refuses the user \"{user}\" ({why}): check the user and the password in \
          Redis__Connection"
+    ))
+}
+
+/// The error of a running node whose stream is gone.
+pub(super) fn lost_stream(location: &Location, key: &str) -> StoreError {
+    StoreError::Missing(format!(
+        "Redis at {location} has no stream {key}: bring its data back. Otherwise stop the nodes, and keep their \
+         data directories for `backup --stopped` and `restore`"
     ))
 }

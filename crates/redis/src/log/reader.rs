@@ -9,7 +9,7 @@ use redis::cmd;
 use tokio::time::timeout;
 
 use super::connections::{Connections, script};
-use super::error::{failed, not_a_journal};
+use super::error::{failed, lost_stream, not_a_journal};
 use crate::session::Session;
 
 /// How long one read waits for a record. Its answer shows that the connection and the stream still exist.
@@ -72,8 +72,7 @@ impl TapeReader {
             let exists: bool = exists.map_err(failed)?;
             let page = streams.and_then(|mut streams| streams.pop()).unwrap_or_default().1;
             if !exists {
-                let why = format!("Redis at {location} has no stream {key}");
-                return Err(StoreFailure::Rejected(StoreError::Missing(why)));
+                return Err(StoreFailure::Rejected(lost_stream(location, &key)));
             }
             Ok((session, page))
         });

@@ -68,7 +68,7 @@ impl Identity {
         let why = if of != application {
             format!(
                 "the data directory {dir} belongs to the application `{of}`, and this is \
-                 `{application}`: give this node its own directory"
+                 `{application}`: set Catga__App={of}. Only if this is another program, give it its own directory"
             )
         } else if owner != name.as_str() {
             format!(

@@ -154,7 +154,7 @@ fn directory_of_another_owner_is_refused_by_name() {
         nodes.stop(0).await;
         assert!(nodes.refusal(0, on_disk(1)).await.contains("belongs to node `node1`"));
         let bank = Options::new("bank", name(0)).with_data_dir("/data");
-        assert!(nodes.refusal(0, bank).await.contains("belongs to the application `shop`"));
+        assert!(nodes.refusal(0, bank).await.contains("set Catga__App=shop"));
 
         nodes.server = Server::new(host.clone(), 2);
         let refusal = nodes.refusal(0, on_disk(0)).await;
