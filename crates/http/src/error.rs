@@ -81,7 +81,9 @@ pub enum ServeError {
     )]
     BlankVariable(String),
     /// This variable is meant to be `BACKUP_DIR`, and the node has no backups.
-    #[error("the variable {0} has no effect, so the node would have no backups: name it BACKUP_DIR, or unset it")]
+    #[error(
+        "the variable {0} has no effect, so the node would have no backups: name it BACKUP_DIR, or unset it"
+    )]
     MisspelledBackupDir(String),
     /// The server would open its routes to other machines, and has neither callers nor `Routes::public`.
     #[error("{0}")]

@@ -74,7 +74,8 @@ fn check_without_config(node: &Node) -> Result<(), ServeError> {
     let settings = SETTINGS.read(&Environment::of_process());
     if !settings.backup.dir.is_set()
         && node.scheduled_backups().is_none()
-        && let Some(name) = names().find(|name| name != "BACKUP_DIR" && folded_name(name) == "backupdir")
+        && let Some(name) =
+            names().find(|name| name != "BACKUP_DIR" && folded_name(name) == "backupdir")
         && !name.contains("__")
     {
         return Err(ServeError::MisspelledBackupDir(name));
