@@ -54,8 +54,8 @@ pub(crate) fn check_leader(
     let message = format!(
         "the cluster has lost committed entries: this node has committed entry {} of term {}, and the leader has entry \
          {} of term {}. The data of other members was restored from a copy, or their disks do not sync. Keep this data \
-         directory, since it may have the only copy of acknowledged commands. Save them with `backup --stopped DIR \
-         --into NEW`, and restore that backup, or send them again and replace the node",
+         directory, since it may have the only copy of acknowledged commands. Stop all members first. Then save those commands with \
+         `backup --stopped DIR --into NEW`, and restore that backup, or send them again and replace the node",
         committed.index, committed.leader_id.term, other.index, other.leader_id.term
     );
     Err(Fault::new(FaultCode::Unreadable, message))

@@ -1,3 +1,4 @@
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -70,7 +71,7 @@ pub(crate) struct BackupDirectory {
 }
 
 impl BackupDirectory {
-    /// Creates the directory if it is missing. Does not wait for a bucket.
+    /// Creates the directory if it is missing, unless the journal must continue it. Does not wait for a bucket.
     pub(crate) async fn open(node: &Node, backups: Backups) -> Self {
         let directory = Self::new(node, backups);
         let prepared = directory.prepare(node);
@@ -104,8 +105,17 @@ impl BackupDirectory {
         let Self { backups, had_backups, unusable } = self.clone();
         let files = node.host().files();
         let is_scheduled = node.scheduled_backups().is_some_and(|it| it.dir() == backups.dir());
+        let must_exist = backups.objects().is_none() && !node.may_create_backups(&backups);
         Box::pin(async move {
-            match backups.prepare(&files).await {
+            let is_missing = must_exist
+                && files.list(backups.dir()).is_err_and(|error| error.kind() == ErrorKind::NotFound);
+            let prepared = if is_missing {
+                let dir = backups.dir().display();
+                Err(format!("{dir} does not exist: mount its volume, or create the directory"))
+            } else {
+                backups.prepare(&files).await.map_err(|error| error.to_string())
+            };
+            match prepared {
                 Ok(has_backups) => _ = had_backups.fetch_or(has_backups, Ordering::Relaxed),
                 // The schedule has its own finding, which ends without an operator.
                 Err(_) if is_scheduled => {}

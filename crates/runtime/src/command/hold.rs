@@ -75,8 +75,8 @@ impl Hold {
         self.lasts().then(|| {
             FindingCode::RestoredJobsHeld.finding(format!(
                 "{}. All subscribers, outboxes, inboxes, jobs, schedules, sagas, singletons and calls to other \
-                 applications wait until `resume`. Leave a copy like that. If this is production, make sure that no \
-                 former node still runs, cancel the sagas and discard the jobs that must not run again, and then run \
+                 applications wait until `resume`, and so may scheduled backups. Leave a copy like that. \
+                 If this is production, make sure that no former node still runs, cancel the sagas and discard the jobs that must not run again, and then run \
                  `catga resume --at HOST:PORT` with the address and the ADMIN_TOKEN of any node",
                 self.cause
             ))

@@ -18,6 +18,7 @@ mod refusal;
 mod schedule;
 mod timer;
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -106,6 +107,18 @@ impl BackupMaker {
         self.scheduled.get_or_init(|| into.clone());
         let timer = BackupTimer::new(self.clone(), gate, BackupSchedule { into, every });
         node.host.spawn("backup-timer", Box::pin(timer.run()))
+    }
+
+    /// False for the directory that the journal must continue. Created on a bare mount point, it would hide the backups.
+    pub(crate) fn may_create(&self, dir: &Path) -> bool {
+        let is_continued = self.gate.get().is_some_and(|gate| gate.backups.dir() == dir);
+        !is_continued || !gate::may_be_on_volume(dir)
+    }
+
+    /// Fails if `resume` would let this journal work beside an original that has gone on.
+    pub(crate) async fn admit_resume(&self) -> Result<(), Fault> {
+        let Some(gate) = self.gate.get() else { return Ok(()) };
+        gate.admit_resume(&self.commands).await
     }
 
     /// Makes a backup that an operator or the program has requested.
@@ -246,6 +259,16 @@ async fn may_be_copy(commands: &Commands) -> Result<bool, Fault> {
     if commands.node.supervisor.is_held() || commands.pauses.is_held() {
         return Ok(true);
     }
+    awaits_first_resume(commands).await
+}
+
+/// True if this journal may be a copy that has the incarnation of its original, as one from a dump of the database.
+/// Its backups and erasures would pass for the original's, so it adds none unasked.
+pub(super) async fn may_pass_for_original(commands: &Commands) -> Result<bool, Fault> {
+    Ok(may_be_copy(commands).await? && !awaits_first_resume(commands).await?)
+}
+
+async fn awaits_first_resume(commands: &Commands) -> Result<bool, Fault> {
     let journal = &*commands.node.journal;
     let is_restored = !Lineage::read(journal).await?.restores().is_empty();
     Ok(is_restored && !is_resumed(journal).await?)

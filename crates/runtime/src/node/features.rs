@@ -236,8 +236,9 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// When the request was not recorded.
+    /// When the request was not recorded, or the original of a restored journal has made a backup since the restore.
     pub async fn resume_restored(&self) -> Result<(), Fault> {
+        Box::pin(self.0.backups.admit_resume()).await?;
         // If the backup was made to move a module to another application, first drop the jobs that have not moved.
         Box::pin(adopt(&self.0.jobs.calls)).await?;
         self.0.jobs.scheduler.resume_restored().await
@@ -376,6 +377,12 @@ impl Node {
     /// Where the [scheduled backups](crate::Builder::backup_every) go, if the node has a schedule.
     pub fn scheduled_backups(&self) -> Option<Backups> {
         self.0.backups.scheduled.get().cloned()
+    }
+
+    /// False if only an operator may create the directory of `backups`, since its volume may be missing.
+    #[doc(hidden)]
+    pub fn may_create_backups(&self, backups: &Backups) -> bool {
+        self.0.backups.may_create(backups.dir())
     }
 
     /// Connects `backups` to the store that their URL names. Clones of the result share the connections to that store.

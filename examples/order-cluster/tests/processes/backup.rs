@@ -131,6 +131,9 @@ async fn errors_of_backups_and_restores_say_what_to_do() {
     let why = back_up(&server).expect_err("no token file");
     assert!(why.contains("admin-token") && why.contains("ADMIN_TOKEN"), "{why}");
     let at = format!("http://{}", server.address());
+    let why = with_token(&at).expect_err("its volume may be missing");
+    assert!(why.contains("mount its volume") && !backups.exists(), "{why}");
+    fs::create_dir(&backups).expect("created");
     with_token(&at).expect("a backup");
     with_token(&at).expect("another backup");
 

@@ -349,11 +349,55 @@ fn a_resumed_copy_does_not_stop_an_original_that_has_gone_on() {
         let copy = site.restore_elsewhere().await;
         site.order(&production).await;
 
-        // The copy may stop before it has answered.
-        let _ = copy.resume_restored().await;
-        let why = site.failure(&copy).await;
+        let why = copy.resume_restored().await.expect_err("it is refused").to_string();
         assert!(why.contains("since that restore") && why.contains("unset BACKUP_DIR"), "{why}");
+        assert!(why.contains("`backup --stopped") && !why.contains("--replace"), "{why}");
         site.order(&production).await;
+        order(&copy, "bob").await;
+        assert!(is_held(&copy));
+
+        // It was no copy, and the original had only come back.
+        production.shutdown().await;
+        copy.shutdown().await;
+        site.cut_power().await;
+        site.cluster.power_cycle(SPARE).await;
+        let restored = site.cluster.start_alone(SPARE, site.shop().found_anyway()).await;
+        let restored = restored.expect("it starts");
+        restored.resume_restored().await.expect("resumed");
+        site.order(&restored).await;
+        assert_eq!(count(&restored, "bob").await, 1);
+        assert!(site.refusals(|| site.shop()).await.contains("has replaced this one"));
+    });
+}
+
+#[test]
+fn a_held_journal_that_may_be_a_copy_adds_no_backups_until_it_is_resumed() {
+    on_each_backend(async |mut site| {
+        site.go_back().await;
+        let newest = site.newest();
+        let nodes = site.start_with(|| site.shop().found_anyway()).await;
+        order(&nodes[0], "bob").await;
+        site.test.advance(3 * EVERY).await;
+        site.stop(&nodes).await;
+        assert_eq!(site.newest(), newest);
+
+        let nodes = site.start().await;
+        nodes[0].resume_restored().await.expect("resumed");
+        site.order(&nodes[0]).await;
+    });
+}
+
+#[test]
+fn a_new_journal_outlasts_the_later_backups_of_a_neighbour() {
+    run(1, async |test| {
+        let site = Site::new(Kind::Single, &test);
+        let objects = Arc::new(DirectoryObjects::new(test.files(), "/own"));
+        let own = Backups::new("test://bucket").in_objects(objects);
+        site.stop(&site.start_with(|| shop().backup_every(EVERY, own.clone())).await).await;
+        test.advance(EVERY).await;
+        let other = site.cluster.start_alone(SPARE, site.shop()).await.expect("it starts");
+        site.order(&other).await;
+        order(&site.start().await[0], "alice").await;
     });
 }
 
@@ -362,6 +406,7 @@ fn a_journal_that_has_begun_without_seeing_the_backups_is_refused_beside_them() 
     on_each_backend(async |site| {
         let lost = site.cluster.start_alone(SPARE, site.shop()).await.expect("it starts");
         site.order(&lost).await;
+        lost.shutdown().await;
         let objects = Arc::new(DirectoryObjects::new(site.test.files(), "/empty"));
         let empty = Backups::new("test://bucket").in_objects(objects);
         let nodes = site.start_with(|| shop().backup_every(EVERY, empty.clone())).await;
@@ -418,7 +463,15 @@ fn a_first_start_waits_for_its_directory_and_a_restart_does_not() {
             files.create_dir(Path::new("/mount/shop")).await.expect("created");
         }
         site.stop(&start.await).await;
-        site.start_with(builder("/another/shop")).await;
+        let nodes = site.start_with(builder("/another/shop")).await;
+        order(&nodes[0], "alice").await;
+        site.test.advance(3 * EVERY).await;
+        let warnings = nodes[0].health().degraded.concat();
+        assert!(warnings.contains("mount its volume"), "{warnings}");
+        site.cluster.stop(&nodes).await;
+        for number in 0..site.size() {
+            assert!(site.cluster.host(number).files().list(Path::new("/another")).is_err());
+        }
     });
 }
 

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`admit`](BackupGate::admit): before a starting node writes anything | compares, and refuses the start |
 //! | [`complete`](BackupGate::complete): before any reader runs | records the operator's decisions, and repeats erasures |
-//! | [`check`](BackupGate::check): each minute, after `resume`, and before each backup | does both, and stops the node |
+//! | [`check`](BackupGate::check): each minute, after `resume`, and before each backup | compares, and stops the node |
+//! | [`admit_resume`](BackupGate::admit_resume): before a hold ends | refuses `resume`, while the node goes on |
 //!
 //! A store that is down delays a start only briefly, since an outage of the backups must not become one of the service.
 //! The checks make up for it. A journal that does not exist yet has a gate of its own in the backend.
@@ -18,7 +19,7 @@ use catga_core::{Fault, Offset, StreamName, Timestamp};
 use catga_host::{Backoff, Host, timeout};
 use catga_journal::{Ancestry, Journal, RecordWatch, RestorePoint, Survey};
 
-use super::refusal::{FOUNDED, Refusal, is_waived, unrelated};
+use super::refusal::{FOUNDED, Founding, Refusal, is_waived, overtaking, resume_fault, unrelated};
 use super::{may_be_copy, on_background_thread, on_thread};
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -113,11 +114,7 @@ impl BackupGate {
             if !self.backups.insists() {
                 self.in_time(self.note_insisting(&comparison.survey)).await;
             }
-            return Err(refusal.fault(
-                &self.backups,
-                &comparison.survey,
-                self.journal.incarnation(),
-            ));
+            return Err(refusal.fault(&self.backups, &comparison.survey, &*self.journal));
         }
         Ok(Some(comparison))
     }
@@ -153,8 +150,33 @@ impl BackupGate {
             return Ok(());
         }
         let mut writes = Writes::default();
-        writes.put(StreamName::from_stored(FOUNDED), encode(&self.journal.incarnation()));
+        let incarnation = self.journal.incarnation();
+        let founding = Founding { incarnation, at_ms: Some(self.host.wall_ms()) };
+        writes.put(StreamName::from_stored(FOUNDED), encode(&founding));
         commands.request_writes(writes).await
+    }
+
+    /// Fails if this is a restored journal whose original has gone on. If the store does not answer, the check after
+    /// `resume` decides.
+    pub(super) async fn admit_resume(&self, commands: &Commands) -> Result<(), Fault> {
+        let ancestry = Ancestry::read(&*self.journal).await?;
+        if ancestry.restore().is_none() {
+            return Ok(());
+        }
+        let Some(mut survey) = self.in_time(self.survey(None)).await else { return Ok(()) };
+        let Some(later) = overtaking(&ancestry, &survey) else { return Ok(()) };
+        if !self.backups.insists() {
+            return Err(resume_fault(&self.backups, later, &*self.journal));
+        }
+        // Only presumed, since the option may be a forgotten one.
+        let replaced = async {
+            self.repeat_erasures(commands).await?;
+            survey.presume_succession(&ancestry, Timestamp::from_millis(self.host.wall_ms()));
+            self.store_decisions(&survey).await
+        };
+        replaced.await.map_err(|error| {
+            Fault::invalid(format!("cannot note BACKUP_FOUND_ANYWAY beside the backups: {error}"))
+        })
     }
 
     /// Compares a running node with its backups, and stops the node if it must not serve. In the returned survey, `own`
@@ -164,6 +186,9 @@ impl BackupGate {
     /// The reason why no scheduled backup may be made now.
     pub(super) async fn check(&self, commands: &Commands) -> Result<Survey, String> {
         let survey = self.survey(None).await.map_err(|error| error.to_string())?;
+        if lacks_volume(&self.backups, &survey) {
+            return Err("it does not exist: mount its volume, or create the directory".to_owned());
+        }
         let compared = self.compare(survey, None, commands.node.limits.deadline).await;
         let mut comparison = compared.map_err(|undecided| match undecided {
             Undecided::Lagging(fault) | Undecided::Unreadable(fault) => fault.to_string(),
@@ -187,7 +212,7 @@ impl BackupGate {
             }
             Some(refusal) => {
                 let fault =
-                    refusal.fault(&self.backups, &comparison.survey, self.journal.incarnation());
+                    refusal.fault(&self.backups, &comparison.survey, &*self.journal);
                 self.stop_node(commands, &fault);
                 return Err(fault.message().to_owned());
             }
@@ -247,12 +272,14 @@ impl BackupGate {
         loop {
             let ancestry = Ancestry::read(journal).await.map_err(Undecided::Unreadable)?;
             let ancestry = ancestry.with_pending(pending);
+            let applied = journal.applied().get();
             let refusal = self.refusal(&ancestry, &survey).await;
             let refusal = refusal.map_err(Undecided::Unreadable)?;
             if let (None, Some(own)) = (&refusal, &survey.own) {
                 self.continued_at_ms.store(own.at.as_millis(), Ordering::Relaxed);
             }
-            if is_current || refusal.as_ref().is_none_or(|it| it.is_final(journal, &survey)) {
+            let is_final = |refusal: &Refusal| refusal.is_final(applied, ancestry.incarnation, &survey);
+            if is_current || refusal.as_ref().is_none_or(is_final) {
                 return Ok(Comparison { survey, ancestry, refusal });
             }
             catch_up(&*self.host, journal, wait).await.map_err(Undecided::Lagging)?;
@@ -291,7 +318,8 @@ impl BackupGate {
 
     /// True if `backup`, which the journal lacks, has followed one that it has. The node was not behind at its start.
     fn is_of_running_copy(&self, backup: &Backup) -> bool {
-        (1..=backup.at.as_millis()).contains(&self.continued_at_ms.load(Ordering::Relaxed))
+        let continued_at_ms = self.continued_at_ms.load(Ordering::Relaxed);
+        continued_at_ms != 0 && continued_at_ms <= backup.at.as_millis()
     }
 
     async fn refusal(
@@ -347,10 +375,7 @@ impl BackupGate {
         let journal = &*self.journal;
         self.end_decision(&survey).await?;
         if !survey.is_missing && survey.awaits_succession(&ancestry) && is_resumed(journal).await? {
-            // The original may have erased people since the restore.
-            let listed = read_listed(&self.host, &self.journal, &self.backups);
-            let listed = on_background_thread(&*self.host, listed).await?;
-            repeat_listed(commands, &self.backups, &listed).await?;
+            self.repeat_erasures(commands).await?;
             // Judged again, since `resume` may have come after the comparison.
             if self.refusal(&ancestry, &survey).await?.is_none() {
                 survey.presume_succession(&ancestry, Timestamp::from_millis(self.host.wall_ms()));
@@ -361,6 +386,14 @@ impl BackupGate {
             }
         }
         Ok(survey)
+    }
+
+    /// Erases the people whom the original of a restored journal has erased since the restore.
+    async fn repeat_erasures(&self, commands: &Commands) -> Result<(), BackupError> {
+        let listed = read_listed(&self.host, &self.journal, &self.backups);
+        let listed = on_background_thread(&*self.host, listed).await?;
+        repeat_listed(commands, &self.backups, &listed).await?;
+        Ok(())
     }
 
     /// Leaves out a backup that an operator has given up, so that the schedule makes the next one at once.
@@ -419,6 +452,16 @@ impl BackupGate {
         let dir = self.backups.dir().display();
         tracing::warn!(%dir, why, "cannot compare the journal with its backups; trying again later");
     }
+}
+
+/// True if the directory is missing, and must not be created.
+pub(super) fn lacks_volume(backups: &Backups, survey: &Survey) -> bool {
+    survey.is_missing && may_be_on_volume(backups.dir())
+}
+
+/// False for a bare name, such as `backups`, which has no mount point above it.
+pub(super) fn may_be_on_volume(dir: &Path) -> bool {
+    dir.parent() != Some(Path::new(""))
 }
 
 /// Why a survey could not be judged.

@@ -8,8 +8,9 @@ use std::time::Duration;
 use catga_host::timeout;
 use catga_journal::Ancestry;
 
+use super::gate::lacks_volume;
 use super::refusal::{Refusal, unrelated};
-use super::{BackupMaker, may_be_copy, on_thread, prepare};
+use super::{BackupMaker, may_be_copy, may_pass_for_original, on_thread, prepare};
 use crate::{BackupError, Backups};
 
 /// How long a shutdown waits for its backup.
@@ -53,6 +54,9 @@ impl BackupMaker {
         let commands = &self.commands;
         let node = &commands.node;
         let journal = &*node.journal;
+        if may_pass_for_original(commands).await? {
+            return Ok(());
+        }
         let ancestry = Ancestry::read(journal).await?;
         let survey = {
             let backups = into.clone();
@@ -63,7 +67,7 @@ impl BackupMaker {
 
         // This is also the case of a member that lags behind the backups.
         let is_new = false;
-        if Refusal::find(journal, &ancestry, &survey, is_new).await?.is_some() {
+        if lacks_volume(into, &survey) || Refusal::find(journal, &ancestry, &survey, is_new).await?.is_some() {
             return Ok(());
         }
         let applied = journal.applied().get();

@@ -2,13 +2,24 @@
 
 use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use catga_journal::{Ancestry, Journal, Replacement, Survey};
+use prost::Message;
 
 use crate::command::lineage::is_resumed;
 use crate::command::stored::read;
 use crate::{Backup, Backups};
 
-/// The key of the record that a journal gets if it is founded with a directory for backups. It has the incarnation.
+/// The key of the [`Founding`].
 pub(super) const FOUNDED: &str = "catga.agenda/founded-with-backups";
+
+/// The record that a journal gets if it is founded with a directory for backups.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct Founding {
+    #[prost(uint64, tag = "1")]
+    pub(super) incarnation: u64,
+    /// The wall time. Earlier releases have not stored it.
+    #[prost(uint64, optional, tag = "2")]
+    pub(super) at_ms: Option<u64>,
+}
 
 /// Why a journal must not serve beside its backups.
 #[derive(Clone, Debug)]
@@ -17,7 +28,7 @@ pub(super) enum Refusal {
     Replaced(Replacement),
     /// It lacks effects of its own newest backup.
     Behind(Backup),
-    /// It was founded in the belief that there are no backups, and all are of unrelated journals. This is the newest.
+    /// It was founded in the belief that there are no backups, and all are older ones of unrelated journals. This is the newest.
     Unrelated(Backup),
     /// It was restored and resumed, but its original has made this backup since the restore.
     Overtaken(Backup),
@@ -42,12 +53,11 @@ impl Refusal {
             return Ok(Some(Self::Behind(own.clone())));
         }
         if let Some(newest) = unrelated(journal, ancestry, survey)?
-            && (is_new || was_founded_with_backups(journal).await?)
+            && was_founded_after(journal, newest).await?.unwrap_or(is_new)
         {
             return Ok(Some(Self::Unrelated(newest.clone())));
         }
-        if survey.awaits_succession(ancestry)
-            && let Some(later) = survey.since_restore(ancestry)
+        if let Some(later) = overtaking(ancestry, survey)
             && is_resumed(journal).await?
         {
             return Ok(Some(Self::Overtaken(later.clone())));
@@ -56,13 +66,12 @@ impl Refusal {
     }
 
     /// True if no effect that this node has yet to apply can lift the refusal. The node then needs no quorum, which it
-    /// may not get, since its peers stop for the same reason.
-    pub(super) fn is_final(&self, journal: &dyn Journal, survey: &Survey) -> bool {
+    /// may not get, since its peers stop for the same reason. `applied` is from before the refusal was found.
+    pub(super) fn is_final(&self, applied: Offset, incarnation: u64, survey: &Survey) -> bool {
         match self {
             Self::Replaced(_) => true,
             Self::Behind(backup) => {
-                journal.applied().get() >= backup.position.offset
-                    && survey.waiver(backup, journal.incarnation()).is_none()
+                applied >= backup.position.offset && survey.waiver(backup, incarnation).is_none()
             }
             Self::Unrelated(_) | Self::Overtaken(_) => false,
         }
@@ -76,9 +85,9 @@ impl Refusal {
                 "the backups in {dir} say that the journal {by:x} has replaced this one at {}",
                 Timestamp::from_millis(*at_ms)
             ),
-            Self::Behind(Backup { number, at, .. }) => format!(
-                "backup {number} of {at} in {dir} has commands that this journal lacks, as on an older copy of its \
-                 disks or of its database"
+            Self::Behind(Backup { number, at, node, .. }) => format!(
+                "backup {number} of {at} in {dir}, which `{node}` has made, has commands that this journal lacks, as on \
+                 an older copy of its disks or of its database"
             ),
             Self::Unrelated(Backup { number, at, .. }) => format!(
                 "{dir} has only backups of another journal, and the newest is {number} of {at}"
@@ -90,16 +99,8 @@ impl Refusal {
         }
     }
 
-    /// The fault with which a node of the journal `incarnation` refuses to start, or stops.
-    pub(super) fn fault(&self, backups: &Backups, survey: &Survey, incarnation: u64) -> Fault {
-        let dir = backups.dir().display();
-        let restore = |number: &u64| {
-            format!(
-                "stop all nodes, move their data directories away, and run `restore {dir} --which {number} --into \
-                 DATA_DIR --name NODE_ID`. For a journal on servers, add `--to postgres` or `--to nats`, and \
-                 `--replace {incarnation:x}`"
-            )
-        };
+    /// The fault with which a node of `journal` refuses to start, or stops.
+    pub(super) fn fault(&self, backups: &Backups, survey: &Survey, journal: &dyn Journal) -> Fault {
         let remedy = match self {
             Self::Replaced(_) => {
                 "If this is a copy, unset BACKUP_DIR, or set another. Otherwise send all clients to that journal, and \
@@ -107,19 +108,18 @@ impl Refusal {
                  an empty directory"
                     .to_owned()
             }
-            Self::Behind(Backup { number, .. }) => format!(
-                "If the newer data is left, start on that. Otherwise {}. For a trial, unset BACKUP_DIR",
-                restore(number)
+            Self::Behind(backup) => format!(
+                "If the newer data is left, start on that: check DATA_DIR and the addresses of the servers. If a copy \
+                 has made that backup, stop the copy, and insist as below. Otherwise {}. For a trial, unset BACKUP_DIR, \
+                 and set CATGA_HOLD_JOBS=true. Erased people may be readable there",
+                restore_steps(backups, backup, journal)
             ),
-            Self::Unrelated(Backup { number, .. }) => format!(
+            Self::Unrelated(backup) => format!(
                 "If that is another service, set another directory or prefix in BACKUP_DIR. If these nodes have begun \
                  empty after a loss, {}",
-                restore(number)
+                restore_steps(backups, backup, journal)
             ),
-            Self::Overtaken(Backup { number, .. }) => format!(
-                "If this is a copy, unset BACKUP_DIR, or set another. To get the later commands of the original, {}",
-                restore(number)
-            ),
+            Self::Overtaken(backup) => overtaken_remedy(backups, backup, journal),
         };
         let insist = if backups.insists() && survey.was_insisted {
             "BACKUP_FOUND_ANYWAY is ignored, since it is left from an earlier start. It counts again after one start \
@@ -146,11 +146,58 @@ pub(super) fn unrelated<'s>(
     }
 }
 
-/// True if the journal was new when it got its directory: it may have begun empty while the volume of the
-/// backups was missing. A journal that had its data before only shares the directory with another service.
-async fn was_founded_with_backups(journal: &dyn Journal) -> Result<bool, Fault> {
-    let founded = read::<u64>(journal, &StreamName::from_stored(FOUNDED)).await?;
-    Ok(founded.is_some_and(|(_, incarnation)| incarnation == journal.incarnation()))
+/// True if the journal was new when it got its directory, and `backup` is older: the journal may have begun empty while
+/// the volume of the backups was missing. Otherwise it only shares the directory with another service. `None` if the
+/// journal has no record of a founding.
+async fn was_founded_after(journal: &dyn Journal, backup: &Backup) -> Result<Option<bool>, Fault> {
+    let founded = read::<Founding>(journal, &StreamName::from_stored(FOUNDED)).await?;
+    Ok(founded.map(|(_, Founding { incarnation, at_ms })| {
+        let is_later = at_ms.is_none_or(|at_ms| backup.at.as_millis() <= at_ms);
+        incarnation == journal.incarnation() && is_later
+    }))
+}
+
+/// A backup that the original of a restored journal has made since the restore, unless it is replaced already.
+pub(super) fn overtaking<'s>(ancestry: &Ancestry, survey: &'s Survey) -> Option<&'s Backup> {
+    if survey.awaits_succession(ancestry) { survey.since_restore(ancestry) } else { None }
+}
+
+/// The fault of a `resume` that would leave `journal` [overtaken](Refusal::Overtaken) by `backup`.
+pub(super) fn resume_fault(backups: &Backups, backup: &Backup, journal: &dyn Journal) -> Fault {
+    let message = format!(
+        "nothing was resumed: {}. {}. To resume this journal as it is, stop all nodes of the original, restart this \
+         node with BACKUP_FOUND_ANYWAY=true, and run `resume` on it. That loses nothing if no client has reached the \
+         original since the restore",
+        Refusal::Overtaken(backup.clone()).cause(backups),
+        overtaken_remedy(backups, backup, journal)
+    );
+    Fault::new(FaultCode::WrongState, message)
+}
+
+fn overtaken_remedy(backups: &Backups, backup: &Backup, journal: &dyn Journal) -> String {
+    format!(
+        "If this is a copy, unset BACKUP_DIR, or set another. Only if the original has taken commands since the restore \
+         that you prefer to this journal's, {}",
+        restore_steps(backups, backup, journal)
+    )
+}
+
+/// The steps that put `backup` in the place of `journal`, and keep the commands that only the journal has.
+fn restore_steps(backups: &Backups, backup: &Backup, journal: &dyn Journal) -> String {
+    let id = journal.incarnation();
+    let to_servers = match journal.guarantees().log {
+        "raft" | "memory" => String::new(),
+        "postgres" => format!(" with `--replace {id:x}` and `--to postgres`, or `--to nats` if the nodes use NATS"),
+        _ => format!(" with `--replace {id:x}` and `--to nats`"),
+    };
+    format!(
+        "restore that backup, which drops each command that only this journal has: stop all nodes, save each data \
+         directory with `backup --stopped DATA_DIR --into NEW`, and move it away. On one node only, run `restore {} \
+         --which {} --into DATA_DIR --name NODE_ID`{to_servers}. Start the others with empty directories. `dump` \
+         lists the commands of a moved directory, so that you can send them again",
+        backups.dir().display(),
+        backup.number
+    )
 }
 
 /// True if an operator has let this very journal lack `backup`.

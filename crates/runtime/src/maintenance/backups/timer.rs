@@ -19,7 +19,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 
 use super::schedule::BackupSchedule;
-use super::{BackupGate, BackupMaker, may_be_copy};
+use super::{BackupGate, BackupMaker, may_be_copy, may_pass_for_original};
 use crate::base::context::leadership_changed;
 use crate::base::metrics::gauge_value;
 use crate::base::race::unless;
@@ -172,6 +172,11 @@ impl BackupTimer {
             }
         }
 
+        if may_pass_for_original(&maker.commands).await.map_err(|fault| fault.to_string())? {
+            return Err("this journal is held, and may be a copy. If it is production, run `resume`, on nodes without \
+                        CATGA_HOLD_JOBS, or run `backup`. If it is a copy, remove `[backup]`, BACKUP_DIR and BACKUP_EVERY"
+                .to_owned());
+        }
         let _no_requested_backup = maker.schedule_lock.write().await;
         let made = maker.make_now(self.schedule.into.clone().thinned()).await;
         let made = made.map_err(|error| error.to_string())?;

@@ -23,6 +23,7 @@ use crate::base::error_texts::ANY_PERSON;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;
+use crate::maintenance::backups::may_pass_for_original;
 
 /// The pause after each round of writes, so that many erasures in a row share one write.
 const WRITE_PAUSE: Duration = Duration::from_secs(1);
@@ -81,7 +82,7 @@ enum ListingError {
     /// The directory has no backups. It may be a volume that is not mounted yet, or belong to a node that makes no
     /// backups.
     NoBackupsYet,
-    /// The journal has nothing to list, but could not be compared with the list yet.
+    /// The journal has nothing that it may list now, and must look at the list again.
     NotCompared,
     /// Any other reason, in words for an operator.
     Failed(String),
@@ -230,6 +231,15 @@ impl ErasureLister {
         Ok(head.map_or(Offset::ZERO, |head| head.offset))
     }
 
+    /// Erases the people whom `backups` list, and whom the journal has not erased. Blocks the thread.
+    async fn repeat(&self, backups: &Backups) -> Result<(), ListingError> {
+        let node = &self.commands.node;
+        let listed = read_listed(&node.host, &node.journal, backups).await;
+        let listed = listed.map_err(|error| ListingError::Failed(error.to_string()))?;
+        let repeated = repeat_listed(&self.commands, backups, &listed).await;
+        repeated.map(drop).map_err(|fault| ListingError::Failed(fault.to_string()))
+    }
+
     /// Adds the missing erasures to the list in `directory`. Blocks the thread.
     ///
     /// The journal that made the last backup in a directory *owns* the list there, and only the owner changes it. So
@@ -245,6 +255,14 @@ impl ErasureLister {
         // node installs a snapshot, `last_erasure` can be ahead of the history.
         journal.applied().reach(last_erasure).await;
 
+        // A held copy must not list its erasures as those of its original. It still repeats the listed ones.
+        if may_pass_for_original(&self.commands).await.map_err(|fault| failed(&fault))? {
+            if directory.is_configured && !directory.is_compared {
+                self.repeat(backups).await?;
+            }
+            return Err(ListingError::NotCompared);
+        }
+
         // `list_owner` is the owning journal's incarnation (an id that changes with each restore), or `None` if the
         // directory has no list.
         let files = node.host.files();
@@ -254,10 +272,7 @@ impl ErasureLister {
             // While another journal owns the list, this one may have been restored from it, and it may still erase people.
             let is_due = !directory.is_compared || incarnation != journal.incarnation();
             if directory.is_configured && is_due {
-                let listed = read_listed(&node.host, &node.journal, backups).await;
-                let listed = listed.map_err(|error| failed(&error))?;
-                let repeated = repeat_listed(&self.commands, backups, &listed).await;
-                repeated.map_err(|fault| failed(&fault))?;
+                self.repeat(backups).await?;
             }
             // `directory` is only a clone, so update the entry in `self.directories`, unless it was removed meanwhile.
             let mut directories = self.directories.lock();
