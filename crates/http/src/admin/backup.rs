@@ -108,7 +108,9 @@ impl BackupDirectory {
         let must_exist = backups.objects().is_none() && !node.may_create_backups(&backups);
         Box::pin(async move {
             let is_missing = must_exist
-                && files.list(backups.dir()).is_err_and(|error| error.kind() == ErrorKind::NotFound);
+                && files
+                    .list(backups.dir())
+                    .is_err_and(|error| error.kind() == ErrorKind::NotFound);
             let prepared = if is_missing {
                 let dir = backups.dir().display();
                 Err(format!("{dir} does not exist: mount its volume, or create the directory"))

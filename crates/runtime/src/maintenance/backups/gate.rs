@@ -211,8 +211,7 @@ impl BackupGate {
                 self.insist(commands, &mut comparison).await.map_err(|error| error.to_string())?;
             }
             Some(refusal) => {
-                let fault =
-                    refusal.fault(&self.backups, &comparison.survey, &*self.journal);
+                let fault = refusal.fault(&self.backups, &comparison.survey, &*self.journal);
                 self.stop_node(commands, &fault);
                 return Err(fault.message().to_owned());
             }
@@ -278,7 +277,8 @@ impl BackupGate {
             if let (None, Some(own)) = (&refusal, &survey.own) {
                 self.continued_at_ms.store(own.at.as_millis(), Ordering::Relaxed);
             }
-            let is_final = |refusal: &Refusal| refusal.is_final(applied, ancestry.incarnation, &survey);
+            let is_final =
+                |refusal: &Refusal| refusal.is_final(applied, ancestry.incarnation, &survey);
             if is_current || refusal.as_ref().is_none_or(is_final) {
                 return Ok(Comparison { survey, ancestry, refusal });
             }

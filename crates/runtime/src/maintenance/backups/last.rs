@@ -67,7 +67,9 @@ impl BackupMaker {
 
         // This is also the case of a member that lags behind the backups.
         let is_new = false;
-        if lacks_volume(into, &survey) || Refusal::find(journal, &ancestry, &survey, is_new).await?.is_some() {
+        if lacks_volume(into, &survey)
+            || Refusal::find(journal, &ancestry, &survey, is_new).await?.is_some()
+        {
             return Ok(());
         }
         let applied = journal.applied().get();

@@ -187,7 +187,9 @@ fn restore_steps(backups: &Backups, backup: &Backup, journal: &dyn Journal) -> S
     let id = journal.incarnation();
     let to_servers = match journal.guarantees().log {
         "raft" | "memory" => String::new(),
-        "postgres" => format!(" with `--replace {id:x}` and `--to postgres`, or `--to nats` if the nodes use NATS"),
+        "postgres" => format!(
+            " with `--replace {id:x}` and `--to postgres`, or `--to nats` if the nodes use NATS"
+        ),
         _ => format!(" with `--replace {id:x}` and `--to nats`"),
     };
     format!(
