@@ -113,20 +113,22 @@ pub(crate) async fn restore(
     output.write(&json, || {
         format!(
             "{} contains a new node with the data of backup {} of {}, up to position {}.\n{}{}\
-             Start this node first, and then the others with empty directories:\n\n  \
-             {}NODE_ID={} DATA_DIR={} {}\n\n{}\
+             Restore on no other node. Start this node first, and then the others with empty directories:\n\n  \
+             {}{}NODE_ID={} DATA_DIR={} {}\n\n{}\
+             Unless this is a rehearsal, it needs the BACKUP_DIR and the other settings of the former nodes.\n\
              A program with the launcher needs `--nodes 1` for a single node. In its cluster, the name must be that of \
              a member, such as node1: otherwise restore again with such a name.\n\
              A program without `.config(…)` takes no DATA_DIR: move the directory to its `.data_dir(…)` instead.\n\
              Erase again the people who were erased while no node could write to the backups.\n\
              With BACKUP_DIR, `resume` lets this journal replace its original, whose nodes then stop.\n\
-             Its sagas, sends and schedules are held until you run `{} resume`.",
+             Its subscribers, outboxes, inboxes, jobs, schedules, sagas and singletons are held until you run `{} resume`.",
             into.display(),
             backup.number,
             backup.at,
             restored.position,
             lacking_note(&json["backup"]),
             notes(restored.erased_people.len(), &restored.other_journal_backups),
+            backup_dir_assignment(),
             to.map(|kind| format!("Journal__In={} ", quoted(&store_of(kind)))).unwrap_or_default(),
             quoted(name),
             quoted(&into.display().to_string()),
@@ -135,6 +137,12 @@ pub(crate) async fn restore(
             program.name,
         )
     })
+}
+
+/// The `BACKUP_DIR` of this shell as the beginning of a command line, so that the line works in another shell too.
+fn backup_dir_assignment() -> String {
+    let dir = crate::config::variables().text("BACKUP_DIR").ok().flatten();
+    dir.map(|dir| format!("BACKUP_DIR={} ", quoted(&dir))).unwrap_or_default()
 }
 
 /// Parses the id of a journal, which is the first part of its positions.

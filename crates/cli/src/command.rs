@@ -277,9 +277,9 @@ enum Operation {
         #[command(flatten)]
         output: Output,
     },
-    /// Let the sagas, sends and schedules of a restored backup run.
+    /// Let the background work of a restored journal run.
     ///
-    /// They repeat what they did after the backup. Do not resume a copy for tests.
+    /// Its subscribers, outboxes, inboxes, jobs, schedules, sagas and singletons repeat what they did after the backup. Do not resume a copy for tests.
     Resume {
         /// The node to ask.
         #[command(flatten)]

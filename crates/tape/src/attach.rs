@@ -54,7 +54,14 @@ pub(crate) enum AttachError {
 
 impl From<StoreError> for AttachError {
     fn from(error: StoreError) -> Self {
-        Self::Store(error.to_string())
+        match error {
+            StoreError::Missing(why) => Self::Store(format!(
+                "{why}: bring the server's data back. If it is gone, keep the data directories, stop all nodes, and \
+                 run `backup --stopped DATA_DIR --into BACKUP_DIR` for each. Then run the `restore` that the last of \
+                 these prints, on one node only"
+            )),
+            other => Self::Store(other.to_string()),
+        }
     }
 }
 

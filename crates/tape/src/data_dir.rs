@@ -79,7 +79,7 @@ impl DataDir {
             Some(identity) if identity.is_restoring => {}
             Some(_) => {
                 return Err(faults::unavailable(format!(
-                    "{} has data of a node: restore the backup into an empty directory",
+                    "{} has data of a node: move it away and keep it, or name a new directory in `--into`",
                     dir.display()
                 )));
             }

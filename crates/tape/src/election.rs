@@ -117,7 +117,7 @@ async fn try_claim(shared: &Arc<TapeShared>, view: &DriverView) {
         Ok(ends) if !is_peer_ahead(ends.last) => ends.last,
         Ok(ends) => {
             let (node, end) = (shared.name(), ends.last);
-            tracing::warn!(%node, highest, end, "not claiming the leadership: a peer has read records that the store no longer has");
+            tracing::debug!(%node, highest, end, "not claiming the leadership: a peer has read records that the store no longer has");
             return shared.host.sleep(timing.election_timeout).await;
         }
         Err(_) => return shared.host.sleep(timing.heartbeat_interval).await,

@@ -22,12 +22,23 @@ impl From<StoreError> for Fault {
     }
 }
 
-pub(crate) fn lost_records(store: &dyn Store, from: u64) -> Fault {
+pub(crate) fn lost_records(store: &dyn Store, incarnation: u64, from: u64) -> Fault {
     unreadable(format!(
-        "{store} has lost records that this node has read (from place {from}): export them with \
-         `lost-entries`, then start this node with an empty data directory, or restore a backup \
-         of it (`backup --stopped`)"
+        "{store} has lost records that this node has read (from place {from}). {}",
+        ways_after_loss(incarnation)
     ))
+}
+
+/// The two histories between which an operator chooses once the store has lost records of the journal `incarnation`.
+pub(crate) fn ways_after_loss(incarnation: u64) -> String {
+    format!(
+        "Keep the data directory, which may be their only copy. To keep their commands, stop all nodes, and run \
+         `backup --stopped DATA_DIR --into BACKUP_DIR` for each. On one node, run the `restore` that the last of \
+         these prints, with `--to` and `--replace {incarnation:x}`. That loses only what the store has taken since \
+         the loss, and what a crashed node had in no checkpoint. If the journal shares a database with your own \
+         tables, or to give up those commands, move the directory away instead, and start this node with an empty \
+         one. `lost-entries` and `dump` print the commands from the old directory"
+    )
 }
 
 pub(crate) fn cut_unchecked(store: &dyn Store, applied: u64) -> Fault {

@@ -51,9 +51,9 @@ impl FormerJournal {
         };
         let message = format!(
             "nothing was restored, since that would end the journal {current:x} in {store}: {why}. If only nodes have \
-             lost their disks, start them with empty directories, which loses nothing. To rehearse, leave out `--to`, \
-             or name other servers. To go back to this backup on purpose, save its data with `backup` or \
-             `backup --stopped`, and add `--replace {current:x}`"
+             lost their disks, start them with empty directories and their BACKUP_DIR, which loses nothing. To \
+             rehearse, leave out `--to`, or name other servers, NATS too. To give up what that journal has beyond \
+             this backup, save its data with `backup` or `backup --stopped`, and add `--replace {current:x}`"
         );
         Err(Fault::new(FaultCode::WrongState, message))
     }

@@ -50,8 +50,8 @@ impl Setup<'_> {
 
     fn pause(self, failures: u32, error: &str) -> BoxFuture<'static, ()> {
         if failures == 0 {
-            let (node, wait) = (&self.options.replica.node, self.options.start_wait);
-            tracing::warn!(%node, error, "the store is unavailable; retrying for {wait:?}");
+            let node = &self.options.replica.node;
+            tracing::warn!(%node, error, "the store is unavailable; retrying");
         }
         self.host.sleep(RETRY.delay(failures, self.host.random()))
     }

@@ -210,7 +210,11 @@ async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, 
         shared.members.lock().add(&address, shared.host.now());
         if address.name == own.name && matches!(status, Ok(_) | Err(CallError::SameName)) {
             let name = &own.name;
-            let why = format!("{name} runs already: stop it, or set NODE_ID to another name");
+            let why = format!(
+                "{name} runs already. If this process is a copy, as for a rehearsal or staging, leave that node \
+                 running, and give the copy servers of its own, NATS too. Otherwise set NODE_ID to another name, or \
+                 stop that node"
+            );
             return Err(faults::unavailable(why));
         }
         others.extend(status.ok().map(|status| (address, status)));

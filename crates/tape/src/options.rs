@@ -44,6 +44,9 @@ pub struct Options {
     /// In a bucket, these count as a second disk, so a single node cuts the tape. A node with an empty data directory
     /// starts from them, if neither the tape nor a peer has the whole history.
     pub backups: Option<Backups>,
+    /// Without `backups`, a node with an empty data directory starts from these. No schedule renews them, so they
+    /// allow no cut.
+    pub unscheduled_backups: Option<Backups>,
     /// The node asks it before it creates a journal, and waits for its permission without a timeout.
     pub founding_gate: Option<Arc<dyn FoundingGate>>,
     /// The size of a history segment, for simulations. It applies only to a new or a restored journal.
@@ -106,6 +109,7 @@ impl Options {
             cuts_tape: false,
             keeps_checkpoint_in_store: false,
             backups: None,
+            unscheduled_backups: None,
             founding_gate: None,
             history_segment_bytes: None,
         }

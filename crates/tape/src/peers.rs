@@ -1,5 +1,6 @@
 //! The other nodes of the application: requests, members, and the transfer of the leadership.
 
+mod ahead;
 pub(crate) mod calls;
 pub(crate) mod heartbeats;
 pub(crate) mod members;

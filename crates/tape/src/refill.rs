@@ -14,7 +14,8 @@ use crate::shared::TapeShared;
 /// Does nothing unless only a backup can start the node. Blocks.
 pub(crate) async fn refill(shared: &TapeShared, dir: &DataDir) -> Result<(), Fault> {
     let TapeShared { host, store, options, .. } = shared;
-    let Some(backups) = &options.backups else { return Ok(()) };
+    let backups = options.backups.as_ref().or(options.unscheduled_backups.as_ref());
+    let Some(backups) = backups else { return Ok(()) };
     if dir.has_checkpoint()? {
         return Ok(());
     }

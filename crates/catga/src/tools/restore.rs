@@ -59,7 +59,7 @@ impl Restored {
 /// rejected. Views that the backup does not have are rebuilt.
 ///
 /// Commands from before the backup that are sent again with their key or id get
-/// their first answer. Its sagas, sends and schedules are held until [`resume_restored`](crate::Node::resume_restored).
+/// their first answer. Its background work is held until [`resume_restored`](crate::Node::resume_restored).
 ///
 /// ```no_run
 /// use catga::tools::{Which, restore};

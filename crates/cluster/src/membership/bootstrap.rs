@@ -18,6 +18,7 @@ mod error;
 mod initial_membership;
 mod messages;
 mod participant;
+mod rival;
 
 #[cfg(test)]
 mod fuzz;
@@ -26,3 +27,4 @@ pub(crate) use self::agree::agree_on_membership;
 pub use self::error::BootstrapError;
 pub use self::initial_membership::{FirstMember, InitialMembership};
 pub(crate) use self::participant::Bootstrap;
+pub(crate) use self::rival::{check_no_rival, check_unmarked};

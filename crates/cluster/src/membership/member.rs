@@ -21,11 +21,12 @@ pub use self::options::MemberOptions;
 use self::peer_request_router::{LogHandlers, PeerRequestRouter};
 #[cfg(feature = "tls")]
 use crate::Credentials;
-use crate::membership::bootstrap::{Bootstrap, agree_on_membership};
+use crate::membership::bootstrap::{Bootstrap, agree_on_membership, check_no_rival, check_unmarked};
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
 use crate::raft::leader_retry::STEP_INTERVAL;
+use crate::raft::quorum::QUORUM_ADVICE;
 use crate::storage::open::{open_journal, run_on_thread};
 use crate::storage::repair::SegmentFetcher;
 use crate::{
@@ -78,6 +79,7 @@ impl Member {
         };
         let local_secret = local_secret(&*host, &options)?;
         let dir = DataDir::open(&host, &options.data.dir, node).await?;
+        check_unmarked(&dir).inspect_err(|_| dir.release())?;
         let identity = dir.identity();
         let me = Peer { name: identity.name.clone(), id: identity.id, store: identity.store };
         let files = (dir.files(), dir.initial_membership());
@@ -233,6 +235,11 @@ impl Member {
     ) -> Result<(), Fault> {
         let Self { options, me, .. } = self;
         let log = replica.log();
+        if has_log && initial.contains(me) && initial.members.len() == 1 && log.members().len() == 1 {
+            let others = options.members.iter().filter(|address| **address != options.address);
+            let others: Vec<_> = others.cloned().collect();
+            check_no_rival(&self.transport, &self.bootstrap, &self.dir, &others).await?;
+        }
         let members = options.members.iter().map(ToString::to_string).collect();
         let journal = Arc::downgrade(replica);
         let engine = move || journal.upgrade().map(|journal| journal.engine());
@@ -306,7 +313,7 @@ impl Member {
             }
             let message = format!(
                 "no leader has added this node to the cluster within {:?}: a quorum of its voters \
-                 must be running",
+                 must be running. {QUORUM_ADVICE}",
                 options.start_timeout
             );
             if !has_log {

@@ -22,6 +22,12 @@ use crate::raft::runtime::Now;
 use crate::raft::server_changes::server_changes;
 use crate::{FifoWatch, Raft, Receiver, Rt, Sender, TypeConfig};
 
+/// What an operator does about a quorum that does not return.
+pub(crate) const QUORUM_ADVICE: &str = "If members are only stopped or cut off, bring them back, which loses nothing. \
+    If most have lost their data, or have only older copies of it, stop all nodes, and run `backup --stopped DATA_DIR \
+    --into BACKUP_DIR` for each that still has data. Then move all data directories away, and run the `restore` that \
+    the last of these commands prints, on one node only. That loses the commands that no remaining disk or backup has";
+
 /// The quorum counts as lost after this many election timeouts without a confirmation. An election
 /// takes two or three, and a few more after split votes.
 const GRACE_IN_TIMEOUTS: u32 = 10;
@@ -117,7 +123,7 @@ async fn run_checks(
         if is_lost {
             tracing::warn!(
                 after = ?grace,
-                "no quorum confirms a leader: commands are rejected until one does"
+                "no quorum confirms a leader: commands are rejected until one does. {QUORUM_ADVICE}"
             );
         } else {
             tracing::info!("a quorum confirms the leader again");

@@ -128,7 +128,7 @@ impl Store for MongoStore {
 impl fmt::Display for MongoStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Connections { names, server, .. } = &*self.connections;
-        write!(f, "the collections {}* of MongoDB at {}", names.prefix, server.location)
+        write!(f, "the namespace {}* of MongoDB at {}", names.prefix, server.location)
     }
 }
 

@@ -138,7 +138,7 @@ impl Store for RedisStore {
 impl fmt::Display for RedisStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Connections { names, server, .. } = &*self.connections;
-        write!(f, "the keys {}* of Redis at {}", names.prefix, server.location)
+        write!(f, "the key space {}* of Redis at {}", names.prefix, server.location)
     }
 }
 

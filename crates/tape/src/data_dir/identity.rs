@@ -72,8 +72,8 @@ impl Identity {
             )
         } else if owner != name.as_str() {
             format!(
-                "the data directory {dir} belongs to node `{owner}`, and this is `{name}`: give \
-                 `{name}` its own directory, or start the node as `{owner}`"
+                "the data directory {dir} belongs to node `{owner}`, and this is `{name}`: start the node as \
+                 `{owner}` (NODE_ID), or give `{name}` its own directory"
             )
         } else {
             return Ok(());

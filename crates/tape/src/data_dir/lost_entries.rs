@@ -71,11 +71,11 @@ impl DataDir {
         if Self::lost_entries(&*self.files, &self.dir)?.is_empty() {
             return Ok(());
         }
+        let incarnation = self.identity.as_ref().map_or(0, |identity| identity.incarnation);
         Err(faults::unreadable(format!(
-            "the store has lost records that this node has read, and {} has their entries: export \
-             them with `lost-entries`, then start this node with an empty data directory, or \
-             restore a backup of it (`backup --stopped`)",
-            self.dir.join(LOST_ENTRIES).display()
+            "the store has lost records that this node has read, and {} has their entries. {}",
+            self.dir.join(LOST_ENTRIES).display(),
+            faults::ways_after_loss(incarnation)
         )))
     }
 

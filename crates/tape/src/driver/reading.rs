@@ -191,7 +191,7 @@ impl Driver {
         self.shared
             .lost
             .get_or_init(|| Loss { entries: self.window.entries_from(place), unlisted_from });
-        faults::lost_records(&*self.shared.store, place)
+        faults::lost_records(&*self.shared.store, self.shared.genesis().incarnation, place)
     }
 
     /// False while the backlog of the apply thread is full. That thread wakes the driver when there is room.
@@ -262,7 +262,8 @@ impl Driver {
             self.shared
                 .lost
                 .get_or_init(|| Loss { entries: Vec::new(), unlisted_from: Some(from) });
-            return Err(faults::lost_records(&*self.shared.store, from));
+            let incarnation = self.shared.genesis().incarnation;
+            return Err(faults::lost_records(&*self.shared.store, incarnation, from));
         }
         let outcome = self.chain.read(&record);
         let index = self.shared.genesis().index(self.chain.cursor().term, self.chain.place());

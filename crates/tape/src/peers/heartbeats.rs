@@ -23,9 +23,10 @@ const FOLLOWER_INTERVALS: u32 = 10;
 /// Runs until it is aborted.
 pub(crate) async fn run(shared: Arc<TapeShared>) {
     let (host, interval) = (&*shared.host, shared.options.timing.heartbeat_interval);
-    // One future for each pending request, plus the endless discovery loop.
+    // One future for each pending request, plus two endless loops.
     let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
     running.push(Box::pin(discover(&shared)));
+    running.push(Box::pin(super::ahead::watch(&shared)));
     loop {
         let leader = shared.view().cursor.leader.clone().filter(|it| it != shared.address());
         let intervals = (interval * FOLLOWER_INTERVALS, interval);

@@ -86,6 +86,12 @@ impl Members {
         self.processes.len()
     }
 
+    /// The highest place that a reachable node has reported.
+    pub(crate) fn highest_place(&self, now: Duration) -> u64 {
+        let reachable = self.processes.values().filter(|process| process.is_reachable(now));
+        reachable.filter_map(|process| Some(process.status.as_ref()?.place)).max().unwrap_or(0)
+    }
+
     pub(crate) fn announce(&mut self, announcement: Bytes) {
         self.announcement = (announcement, self.announcement.1 + 1);
         self.ask_all_now();

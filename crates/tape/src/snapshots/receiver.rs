@@ -21,6 +21,10 @@ const OFFER_WITHIN: Duration = Duration::from_secs(30);
 /// The most attempts for a request without a response. Giving up restarts the transfer from its first byte.
 const ATTEMPTS: u32 = 5;
 
+const NO_PEER: &str = "no other node is running; start one that has the state. If none has it, start this node with \
+    an empty directory and the BACKUP_DIR of this journal, which loses nothing. Only if it then logs that the log \
+    continues no backup, run `restore`, which loses all commands after the backup";
+
 /// Installs the snapshot of a peer that has at least the entries up to `applied`, and returns its bookmark. Retries
 /// until a peer provides one.
 pub(crate) fn install(
@@ -43,7 +47,7 @@ async fn fetch_from_any(shared: &TapeShared, applied: Option<LogIndex>) -> (LogS
     loop {
         heartbeats::survey(shared).await;
         let peers = shared.members.lock().candidates(shared.host.now());
-        let mut why = "no other node is running; start one that has the state".to_owned();
+        let mut why = NO_PEER.to_owned();
         for peer in &peers {
             match Box::pin(fetch(shared, peer, applied)).await {
                 Ok(fetched) => return fetched,

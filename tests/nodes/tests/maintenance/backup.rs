@@ -11,7 +11,7 @@ use std::sync::Arc;
 use catga::admin::{BackupError, Backups};
 use catga::prelude::*;
 use catga::status::NodeState;
-use catga::tools::{RestoreError, Restored, Which, restore_on};
+use catga::tools::{RestoreError, Restored, Which, restore_on, restore_to_on};
 use catga::{Failure, FaultCode, Limits, StartError};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
@@ -140,10 +140,13 @@ fn restored_node_grows_into_a_cluster() {
         assert_eq!(first.cluster().status().members.len(), 1);
 
         // Members of the original cluster cannot join, even with the same names.
-        let why = match cluster.try_start(1, shop()).await {
-            Ok(node) => node.failed().await.to_string(),
-            Err(error) => error.to_string(),
+        let rejected = async {
+            match cluster.try_start(1, shop()).await {
+                Ok(node) => node.failed().await.to_string(),
+                Err(error) => error.to_string(),
+            }
         };
+        let why = tokio::time::timeout(ms(20_000), rejected).await.expect("it stops at once");
         let of_old = why.contains("belongs to another cluster") && why.contains("restore");
         assert!(of_old, "{why}");
         assert_eq!(first.cluster().status().members.len(), 1);
@@ -178,6 +181,99 @@ fn restored_node_grows_into_a_cluster() {
         restore(&cluster, 3).await.expect("restored");
         cluster.kill(3).await;
         assert_eq!(count(&start_restored(cluster.host(3)).await, "alice").await, 23);
+    });
+}
+
+/// Loses a cluster with one order, and restores its backup on each of the three machines.
+async fn restore_everywhere(cluster: &TestCluster) {
+    let old = cluster.start_all(|_| shop()).await;
+    order(&old[0], "alice").await;
+    for node in &old {
+        node.backup(BACKUPS).await.expect("a backup");
+    }
+    for number in 0..3 {
+        cluster.kill(number).await;
+        let host: Arc<dyn Host> = cluster.host(number).clone();
+        restore_on(&host, BACKUPS, Which::Latest, RESTORED, name(number)).await.expect("restored");
+    }
+}
+
+#[test]
+fn member_with_a_second_restored_journal_never_serves_and_joins_once_it_is_empty() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        restore_everywhere(&cluster).await;
+        let start = |number: usize, dir: &'static str| {
+            cluster.start_with(number, shop(), cluster.config(number).data_dir(dir))
+        };
+        let first = start(0, RESTORED).await.expect("it is the only one");
+        order(&first, "alice").await;
+        let why = start(1, RESTORED).await.expect_err("the first serves").to_string();
+        assert!(why.contains("a `restore` on several nodes"), "{why}");
+
+        // A supervisor starts it again while the first is down.
+        cluster.kill(0).await;
+        cluster.kill(1).await;
+        let why = start(1, RESTORED).await.expect_err("it remembers").to_string();
+        assert!(why.contains("a `restore` on several nodes"), "{why}");
+
+        cluster.kill(1).await;
+        let _first = start(0, RESTORED).await.expect("it starts again");
+        let joined = start(1, "/empty").await.expect("it joins");
+        assert_eq!(count(&joined, "alice").await, 2);
+    });
+}
+
+#[test]
+fn at_most_one_of_the_restored_members_that_start_together_serves() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_raft(&test, 1, 3);
+        restore_everywhere(&cluster).await;
+        let start = |number: usize| {
+            cluster.start_with(number, shop(), cluster.config(number).data_dir(RESTORED))
+        };
+        let started = join_all((0..3).map(start)).await;
+        let serving = started.iter().filter(|node| node.is_ok()).count();
+        assert!(serving <= 1, "{serving} journals serve");
+
+        // The operator keeps a refused one, as its message says.
+        let kept = started.iter().position(Result::is_err).expect("a refusal");
+        let mark = "/restored/second-journal";
+        let why = started[kept].as_ref().expect_err("it is refused").to_string();
+        assert!(why.contains(&format!("delete the file {mark}")), "{why}");
+        for number in 0..3 {
+            cluster.kill(number).await;
+        }
+        cluster.host(kept).files().remove(Path::new(mark)).expect("it exists");
+        assert_eq!(count(&start(kept).await.expect("it starts"), "alice").await, 1);
+    });
+}
+
+#[test]
+fn only_node_on_a_server_replaces_its_disk_from_a_backup_without_a_schedule() {
+    catga_testkit::run(1, async |test| {
+        let cluster = TestCluster::on_server(&test, 1, 1);
+        let old = cluster.start(0, shop()).await;
+        order(&old, "alice").await;
+        old.backup("/former").await.expect("a backup");
+        let servers = cluster.connect(0, "operator").replace_journal(old.position().incarnation);
+        old.shutdown().await;
+        let host: Arc<dyn Host> = cluster.host(0).clone();
+        let restore = restore_to_on(&host, servers, "/former", Which::Latest, RESTORED, name(0));
+        restore.await.expect("restored");
+        let start = |servers: catga::Servers, dir: &'static str| {
+            Box::pin(cluster.assign(0, shop()).servers(servers).data_dir(dir).start())
+        };
+        let restored = start(cluster.connect(0, &name(0)), RESTORED).await.expect("it starts");
+        restored.backup(BACKUPS).await.expect("a backup");
+        order(&restored, "alice").await;
+        restored.shutdown().await;
+
+        // The effect of BACKUP_DIR, without a variable that the other tests would see.
+        let mut servers = cluster.connect(0, &name(0));
+        catga::backend::Backend::forbid_founding_beside(&mut servers, &Backups::new(BACKUPS));
+        let node = start(servers, "/empty").await.expect("it needs no peer");
+        assert_eq!(count(&node, "alice").await, 2);
     });
 }
 

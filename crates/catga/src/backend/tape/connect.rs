@@ -99,9 +99,11 @@ impl Stores {
                 Ok(false) => {}
                 Ok(true) => {
                     let message = format!(
-                        "the application `{app}` has a journal in {unused}, and this node would use {}: \
-                         choose the right one with Journal__In; then unset the connection to the other, or \
-                         remove its journal",
+                        "the application `{app}` has a journal in {unused}, and this node would use {}. \
+                         If this node is a copy, as for a rehearsal, leave that journal alone, and give the copy \
+                         servers of its own, NATS too. Otherwise choose the right store with Journal__In, and unset \
+                         the connection to the other. Only after a migration from JetStream, delete the application's \
+                         streams there, with all commands that the new journal lacks",
                         self.journal
                     );
                     return Err(Fault::new(FaultCode::LogUnavailable, message));
@@ -238,7 +240,7 @@ impl Servers {
             match attempt().await {
                 Err(StoreError::Unavailable(why)) if host.now() < until => {
                     if failures == 0 {
-                        tracing::warn!("{why}; retrying for {:?}", self.start_wait);
+                        tracing::warn!("{why}; retrying");
                     }
                 }
                 result => return result,

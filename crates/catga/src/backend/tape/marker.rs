@@ -39,8 +39,9 @@ impl Servers {
                 if !self.retry(host, || has_journal(host, &*stores.journal)).await? {
                     let message = format!(
                         "the application `{app}` has its journal in {other}, and this node would begin another in {}: \
-                         set Journal__In={other} and the connection to that store. If that journal is no longer \
-                         needed, delete the stream {} in NATS",
+                         set Journal__In={other} and the connection to that store. If this node is a copy, give it \
+                         its own NATS. To begin without the commands of that journal, as after a refused first start, \
+                         delete the stream {} in NATS",
                         stores.journal,
                         marker.stream()
                     );

@@ -14,7 +14,7 @@ use super::{BootstrapError, FirstMember, InitialMembership};
 use crate::{FoundingGate, LinkState, Peer, Peers, Recipient, Topic};
 
 /// How long another member may take to answer: it may have to sync a file first.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How soon missing members are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(100);

@@ -1,3 +1,4 @@
+use std::path::PathBuf;
 use std::time::Duration;
 
 use catga_core::{Fault, FaultCode, NodeName};
@@ -63,6 +64,22 @@ pub enum BootstrapError {
     WrongIncarnation {
         /// This node's name.
         name: NodeName,
+    },
+    /// This node is alone in its journal, and a configured member has another one.
+    #[error(
+        "this node has a journal of its own, and {other} had another, as after a `restore` on several nodes. A \
+         cluster has one journal. If another member serves, move this data directory away, and start this node with \
+         an empty one: it joins that member. That loses nothing, unless this node has taken commands: then keep the \
+         directory, and list them with `dump`. If no member serves, or to keep this journal instead, stop the \
+         others, move their directories away, delete the file {}, and start all nodes. That gives up the commands \
+         that only they have taken",
+        mark.display()
+    )]
+    SecondJournal {
+        /// The member with the other journal.
+        other: String,
+        /// The file that keeps this node from starting.
+        mark: PathBuf,
     },
     /// The active engine version is newer than this node supports.
     #[error(

@@ -9,6 +9,7 @@ use catga_host::Host;
 use super::JoinHandler;
 use super::messages::{self, JoinAnswer, JoinRequest};
 use crate::raft::leader_retry::{STEP_INTERVAL, STEP_TIMEOUT, remote_leader};
+use crate::raft::quorum::QUORUM_ADVICE;
 use crate::raft::records::log_id_record;
 use crate::{Address, BootstrapError, LogId, Peer, PeerTransport, Peers, Recipient, Topic};
 
@@ -18,6 +19,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the membership may stay unconfirmed before this node also asks the configured
 /// addresses. Longer than an election and the first contact with the new leader.
 const LEADER_SILENCE_MAX: Duration = Duration::from_secs(4);
+
+/// How long a node tries to join before it logs what may be wrong.
+const WARN_AFTER: Duration = Duration::from_secs(10);
 
 /// The role of a node that has joined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +136,12 @@ impl JoinClient {
         wait_max: Duration,
     ) -> Result<Option<JoinedRole>, BootstrapError> {
         self.progress_at = self.host.now();
+        let mut has_warned = false;
         while self.host.now() - self.progress_at < wait_max {
+            if !has_warned && self.host.now() - self.progress_at >= WARN_AFTER {
+                has_warned = true;
+                tracing::warn!("this node cannot join until the cluster has a quorum. {QUORUM_ADVICE}");
+            }
             self.update_links();
             if let Some(joined) = self.ask().await? {
                 return Ok(Some(joined));

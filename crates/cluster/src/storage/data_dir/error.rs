@@ -128,8 +128,8 @@ pub enum DataDirError {
     },
     /// A backup cannot be restored over existing data.
     #[error(
-        "{} contains `{found}`, which is data of a node: restore the backup into an empty \
-         directory, or one without such data",
+        "{} contains `{found}`, which is data of a node: move the directory away and keep it, or \
+         restore the backup into an empty directory",
         dir.display()
     )]
     NotEmpty {

@@ -65,6 +65,8 @@ pub(crate) async fn catch_up(
 ) -> Result<(), Fault> {
     let until = host.now().saturating_add(start_wait);
     loop {
+        // A journal that has stopped, as when its cluster rejects the node, never catches up.
+        journal.failure().map_or(Ok(()), Err)?;
         match journal.head(ReadLevel::Linearizable).await {
             Err(fault)
                 if fault.is_retryable() && host.now().saturating_add(RETRY_AFTER) < until =>

@@ -29,7 +29,7 @@ async fn the_program_runs_over_mongodb_and_a_journal_moves_into_it_and_out_of_it
         nats.expect("valid variables")
     };
     let error = refusal("api", variables("first", "")).await;
-    assert!(error.contains("has a journal in the collections catga_first.* of MongoDB"), "{error}");
+    assert!(error.contains("has a journal in the namespace catga_first.* of MongoDB"), "{error}");
 
     let (dir, runs) = (tempfile::tempdir().expect("a directory"), Runs::default());
     let path = |name: &str| dir.path().join(name);
