@@ -21,7 +21,9 @@ pub use self::options::MemberOptions;
 use self::peer_request_router::{LogHandlers, PeerRequestRouter};
 #[cfg(feature = "tls")]
 use crate::Credentials;
-use crate::membership::bootstrap::{Bootstrap, agree_on_membership, check_no_rival, check_unmarked};
+use crate::membership::bootstrap::{
+    Bootstrap, agree_on_membership, check_no_rival, check_unmarked,
+};
 use crate::membership::change::MembershipChanger;
 use crate::membership::join::{JoinClient, JoinHandler, JoinedRole};
 use crate::membership::monitor::MembershipMonitor;
@@ -235,7 +237,8 @@ impl Member {
     ) -> Result<(), Fault> {
         let Self { options, me, .. } = self;
         let log = replica.log();
-        if has_log && initial.contains(me) && initial.members.len() == 1 && log.members().len() == 1 {
+        if has_log && initial.contains(me) && initial.members.len() == 1 && log.members().len() == 1
+        {
             let others = options.members.iter().filter(|address| **address != options.address);
             let others: Vec<_> = others.cloned().collect();
             check_no_rival(&self.transport, &self.bootstrap, &self.dir, &others).await?;

@@ -144,7 +144,8 @@ impl Servers {
         options.is_unnamed = self.is_unnamed();
         options.keeps_checkpoint_in_store = self.keeps_checkpoint;
         options.backups = self.backups.clone().map(crate::tools::locate);
-        options.unscheduled_backups = self.guarded_backups.as_deref().cloned().map(crate::tools::locate);
+        options.unscheduled_backups =
+            self.guarded_backups.as_deref().cloned().map(crate::tools::locate);
         options.retained_bytes = self.retained_bytes.unwrap_or(options.retained_bytes);
         if let Some(data) = self.data.clone() {
             options.data_dir = Some(MachineNeeds::from(&data).data_dir);

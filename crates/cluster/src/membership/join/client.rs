@@ -140,7 +140,9 @@ impl JoinClient {
         while self.host.now() - self.progress_at < wait_max {
             if !has_warned && self.host.now() - self.progress_at >= WARN_AFTER {
                 has_warned = true;
-                tracing::warn!("this node cannot join until the cluster has a quorum. {QUORUM_ADVICE}");
+                tracing::warn!(
+                    "this node cannot join until the cluster has a quorum. {QUORUM_ADVICE}"
+                );
             }
             self.update_links();
             if let Some(joined) = self.ask().await? {
