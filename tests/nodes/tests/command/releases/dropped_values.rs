@@ -7,6 +7,7 @@ use catga::applications::{Export, Import, MemoryCalls};
 use catga::history::At;
 use catga::prelude::*;
 use catga::{Builder, FaultCode, Personal, RootKeys};
+use catga_host::Host;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -62,7 +63,7 @@ macro_rules! release {
                 }
 
                 async fn deliver(&self, cmd: Deliver, tx: &mut Tx) -> Answer<Option<String>> {
-                    let to = tx.open::<Parcel>(&cmd.0).await?.0.clone();
+                    let to = tx.open::<Parcel>(&cmd.0).await?.state().and_then(|parcel| parcel.0.clone());
                     let Some(to) = to else { return Ok(None) };
                     Ok(Some(tx.person("ann").await?.decrypt(&to)?.street))
                 }
