@@ -33,6 +33,12 @@ async fn an_older_disk_repeats_the_later_erasures_and_is_held() -> Result<(), Bo
     let node = shop(&backups).data_dir(&*older).start().await?;
     assert_eq!(names(&node).await, [None, Some("Bob".to_owned())]);
     assert!(node.health().degraded.concat().contains("it lacked erasures"), "{:?}", node.health());
+
+    // It may be a copy, so neither its backups nor its erasures reach the original.
+    node.people().erase(&2_u64, "a trial").await?;
+    node.shutdown().await;
+    let node = shop(&backups).data_dir(&*data).start().await?;
+    assert_eq!(names(&node).await, [None, Some("Bob".to_owned())]);
     node.shutdown().await;
     Ok(())
 }
