@@ -1,6 +1,8 @@
 //! The statements of a table: values that it cannot store, and executables that would make other ones.
 
 use std::cell::Cell;
+use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Once, OnceLock};
@@ -8,7 +10,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
-use catga_host::Host;
+use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task};
 use catga_sqlite::Sqlite;
 use catga_testkit::{SkippingHost, VirtualHost, run};
 use catga_tests::copy_dir;
@@ -255,6 +257,52 @@ async fn the_stored_digest_of_statements_is_readable() {
     }
 }
 
+/// Gives a [`SkippingHost`] an executable, without which a node checks no statements.
+#[derive(Debug)]
+struct OtherBuild(SkippingHost);
+
+impl Host for OtherBuild {
+    fn build_id(&self) -> Option<u64> {
+        Some(1)
+    }
+
+    fn spawn(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
+        self.0.spawn(name, task)
+    }
+
+    fn spawn_thread(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
+        self.0.spawn_thread(name, task)
+    }
+
+    fn now(&self) -> Duration {
+        self.0.now()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.0.wall_ms()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        self.0.sleep(duration)
+    }
+
+    fn random(&self) -> u64 {
+        self.0.random()
+    }
+
+    fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<Listener>> {
+        self.0.listen(address)
+    }
+
+    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
+        self.0.connect(address)
+    }
+
+    fn files(&self) -> Arc<dyn Files> {
+        self.0.files()
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_start_waits_for_a_slow_check_of_the_statements() {
     let host = SLOW_HOST.get_or_init(SkippingHost::current).clone();
@@ -262,7 +310,7 @@ async fn a_start_waits_for_a_slow_check_of_the_statements() {
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/statement-ranges");
     copy_dir(&golden, dir.path());
     let data = catga::DataDir::new(dir.path()).segment_bytes(4096);
-    let builder = shop::<SlowTaxes>().host(Arc::new(host)).data_dir(data);
+    let builder = shop::<SlowTaxes>().host(Arc::new(OtherBuild(host))).data_dir(data);
     builder.start().await.expect("starts").shutdown().await;
     assert_eq!(lowest_rates(&dir.path().join("tables")), [19.0, 7.0]);
 }
