@@ -163,7 +163,8 @@ fn a_running_node_waits_while_redis_has_returned_without_its_settings() {
         redis.restart().expect("restarted");
         let names_remedy = || node.health().not_ready.concat().contains("`appendfsync always`");
         Wait::secs(60).until("the health names the remedy", names_remedy).await;
-        let refused = node.send(add("ann")).deadline(Duration::from_millis(500)).await;
+        // On another shelf, since its outcome is unknown, and it may commit later.
+        let refused = node.send(add("bob")).deadline(Duration::from_millis(500)).await;
         assert!(refused.is_err(), "{refused:?}");
 
         redis.set(&[]);
