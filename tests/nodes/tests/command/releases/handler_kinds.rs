@@ -163,14 +163,17 @@ fn a_send_and_a_call_with_one_key_never_run_as_a_saga_and_as_a_transaction() {
         let new = cluster.start(0, release(true).service(|_| Orders)).await;
         let old = cluster.start(1, release(false)).await;
         let mut were_transactions = Vec::new();
-        for delay in 0..60 {
+        for delay in 0..120 {
             let key = format!("order-{delay}");
             let call = async {
                 tokio::time::sleep(ms(delay)).await;
                 old.send(Pay(0)).key(key.clone()).await.is_ok()
             };
-            let (ordered, was_transaction) =
-                tokio::join!(async { new.send(Order(key.clone())).await }, call);
+            let order = async {
+                tokio::time::sleep(ms(60)).await;
+                new.send(Order(key.clone())).await
+            };
+            let (ordered, was_transaction) = tokio::join!(order, call);
             ordered.expect("it is sent");
             tokio::time::sleep(ms(200)).await;
             let was_saga = new.send(Pay(0)).key(key.clone()).await.is_ok();
@@ -178,7 +181,7 @@ fn a_send_and_a_call_with_one_key_never_run_as_a_saga_and_as_a_transaction() {
             were_transactions.push(was_transaction);
         }
         // The delays have crossed the moment at which the saga begins.
-        assert!(were_transactions.contains(&true) && were_transactions.contains(&false));
+        assert_eq!((were_transactions[0], were_transactions[119]), (true, false));
     });
 }
 
