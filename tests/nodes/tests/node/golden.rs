@@ -46,22 +46,18 @@ fn key(place: usize) -> String {
     format!("golden-{place}")
 }
 
-async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
-    start_as("golden", dir, tape, is_writing).await
-}
-
 /// Tiny limits, so that a few orders fill segments, checkpoints and tables.
-async fn start_as(name: &str, dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
+async fn start(dir: &Path, tape: Option<&Tape>, is_writing: bool) -> Node {
     let data = DataDir::new(dir)
         .segment_bytes(4096)
         .history_segment_bytes(4096)
         .checkpoint_bytes(1024)
         .checkpoint_interval(Duration::ZERO)
         .log_kept_bytes(0);
-    let builder = dead_letters::add(shop().name(name), is_writing);
+    let builder = dead_letters::add(shop().name("golden"), is_writing);
     let builder = retention::add(jobs::add(builder, is_writing)).data_dir(data);
     let started = match tape {
-        Some(tape) => Box::pin(builder.servers(tape.servers(name)).start()).await,
+        Some(tape) => Box::pin(builder.servers(tape.servers("golden")).start()).await,
         None => Box::pin(builder.start()).await,
     };
     started.expect("it opens")

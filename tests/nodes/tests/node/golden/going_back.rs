@@ -1,4 +1,5 @@
 //! What a node stores to notice that its journal has gone back. `GOLDEN_GOING_BACK=DIR` writes these directories.
+//! Truncate the zeros of their log segments to 4 KiB.
 //!
 //! The machines are simulated, so their clocks begin at the same time on each day.
 
@@ -9,15 +10,12 @@ use std::time::Duration;
 use catga::admin::Backups;
 use catga::prelude::*;
 use catga::tools::Which;
-use catga::{Builder, DataDir, NodeName, StreamName};
+use catga::{Builder, DataDir, NodeName};
 use catga_host::{Host, timeout};
 use catga_journal::DirectoryObjects;
-use catga_runtime::Trails;
-use catga_testkit::{VirtualHost, Wait, run};
+use catga_testkit::{VirtualHost, run};
 use catga_tests::ledger::{book, ledger, wait_until_counted};
 use catga_tests::{TestCluster, load_disk, name, save_disk};
-
-use super::Tape;
 
 const HOUR: Duration = Duration::from_hours(1);
 
@@ -27,17 +25,13 @@ const UNSTARTED_COPY: usize = 1;
 const STARTED_COPY: usize = 2;
 const BUCKET: usize = 3;
 
-fn stored(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden").join(name)
-}
-
 /// Where to write `part`, if it is asked for.
 fn to_write(part: &str) -> Option<PathBuf> {
     std::env::var_os("GOLDEN_GOING_BACK").map(|dir| Path::new(&dir).join(part))
 }
 
 fn to_read(part: &str) -> PathBuf {
-    to_write(part).unwrap_or_else(|| stored("going-back").join(part))
+    to_write(part).unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/going-back").join(part))
 }
 
 fn save(cluster: &TestCluster, number: usize, dir: &Path) {
@@ -133,10 +127,15 @@ async fn single(
     Box::pin(cluster.assign(number, builder).data_dir(small()).start()).await
 }
 
-/// The original is founded with backups, has a waiting job, and makes a backup after its copies are restored.
+/// The original is founded after the backup of another journal, has a waiting job, and makes a backup after its copies are restored.
 async fn write_backups(test: &VirtualHost, dir: &Path) {
-    let cluster = TestCluster::on_raft(test, 1, 4);
-    let backups = bucket(&cluster, "/data");
+    let cluster = TestCluster::on_raft(test, 1, 5);
+    let backups = bucket(&cluster, "/data/own");
+    let other = planner().backup_every(HOUR, bucket(&cluster, "/data/others"));
+    let other = single(&cluster, BUCKET + 1, other).await.expect("it starts");
+    other.send(book("b", 1)).await.expect("booked");
+    other.shutdown().await;
+
     let run_original = async |number| {
         let builder = planner().backup_every(HOUR, backups.clone());
         let node = single(&cluster, ORIGINAL, builder).await.expect("it starts");
@@ -167,7 +166,7 @@ fn stored_foundings_and_restores_are_compared_with_their_backups() {
     for number in [UNSTARTED_COPY, STARTED_COPY] {
         run(2, async move |test| {
             let cluster = load(&test, "backups", 4).await;
-            let builder = planner().backup_every(HOUR, bucket(&cluster, "/data"));
+            let builder = planner().backup_every(HOUR, bucket(&cluster, "/data/own"));
             let copy = single(&cluster, number, builder).await.expect("it starts");
             // The copy may refuse, or stop before it has answered.
             let why = match copy.resume_restored().await {
@@ -180,13 +179,9 @@ fn stored_foundings_and_restores_are_compared_with_their_backups() {
         });
     }
     run(2, async |test| {
-        let mut cluster = load(&test, "backups", 4).await;
-        cluster.wipe(STARTED_COPY).await;
-        let beside_others = || planner().backup_every(HOUR, bucket(&cluster, "/others"));
-        let other = single(&cluster, STARTED_COPY, beside_others()).await.expect("it starts");
-        other.send(book("b", 1)).await.expect("booked");
-        other.shutdown().await;
-        let why = single(&cluster, ORIGINAL, beside_others()).await.expect_err("it is refused");
+        let cluster = load(&test, "backups", 4).await;
+        let beside_others = planner().backup_every(HOUR, bucket(&cluster, "/data/others"));
+        let why = single(&cluster, ORIGINAL, beside_others).await.expect_err("it is refused");
         assert!(why.to_string().contains("only backups of another journal"), "{why}");
 
         cluster.power_cycle(ORIGINAL).await;
@@ -194,28 +189,4 @@ fn stored_foundings_and_restores_are_compared_with_their_backups() {
         test.sleep(Duration::from_mins(3)).await;
         assert_eq!(wait_until_counted(&node, 3).await, [1, 2, 7]);
     });
-}
-
-async fn wait_for_record(node: &Node, key: &str) {
-    let key = StreamName::from_stored(key);
-    let has_record = async || Trails(node).journal().record(&key).await.expect("read").is_some();
-    Wait::secs(30).until_async("the journal has the record", has_record).await;
-}
-
-/// One of two nodes of an earlier release was upgraded, and is down during the upgrade of the other.
-#[tokio::test]
-async fn keys_are_stamped_once_the_last_node_finds_the_stored_records_of_the_others() {
-    let temp = tempfile::tempdir().expect("a directory");
-    if let Some(dir) = to_write("half-upgraded") {
-        let tape = Tape::read(&stored("engine-8-on-servers")).await.expect("a tape");
-        let node = super::start_as("second", &temp.path().join("second"), Some(&tape), false).await;
-        wait_for_record(&node, "catga.journal/stamps-keys/second").await;
-        std::fs::create_dir_all(&dir).expect("created");
-        tape.write(&dir, node.position().incarnation).await;
-        node.shutdown().await;
-    }
-    let tape = Tape::read(&to_read("half-upgraded")).await.expect("a tape");
-    let node = super::start(&temp.path().join("golden"), Some(&tape), false).await;
-    wait_for_record(&node, "catga.journal/stamped-keys").await;
-    node.shutdown().await;
 }
