@@ -31,7 +31,9 @@ fn to_write(part: &str) -> Option<PathBuf> {
 }
 
 fn to_read(part: &str) -> PathBuf {
-    to_write(part).unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/going-back").join(part))
+    to_write(part).unwrap_or_else(|| {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/going-back").join(part)
+    })
 }
 
 fn save(cluster: &TestCluster, number: usize, dir: &Path) {
