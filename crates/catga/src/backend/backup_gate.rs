@@ -27,10 +27,12 @@ const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 // Probes show these texts to every caller, so only the log adds the location and the error.
 const BACKUPS_EXIST: &str = "this node finds no journal, and begins no empty one because backups exist: stop all \
-    nodes, and `restore` a backup, unless the lost data can come back. For a new installation, set another directory \
+    nodes, and `restore` a backup on one node only, unless the lost data can come back. \
+    For a new installation, set another directory \
     or prefix in BACKUP_DIR. To begin empty beside these backups, start all nodes once with BACKUP_FOUND_ANYWAY=true";
 const OPTION_FORGOTTEN: &str = "this node finds no journal, and begins no empty one because backups exist: stop all \
-    nodes, and `restore` a backup, unless the lost data can come back. BACKUP_FOUND_ANYWAY is ignored, since it is \
+    nodes, and `restore` a backup on one node only, unless the lost data can come back. \
+    BACKUP_FOUND_ANYWAY is ignored, since it is \
     left from an earlier start. It counts again after one start without it";
 const DIRECTORY_MISSING: &str = "this node finds no journal, and waits for the directory of its backups, BACKUP_DIR: \
     mount its volume. Only for a new installation, create the directory";
