@@ -112,18 +112,26 @@ fn a_copy_lists_its_erasures_at_offsets_that_the_original_has_listed() {
 }
 
 #[test]
-fn a_copy_that_continues_the_newest_backup_lists_its_erasures_without_another() {
+fn a_copy_that_continues_the_newest_backup_lists_its_erasures_once_it_is_resumed() {
     for store in stores() {
         run(1, async |host| {
             let backups = store(&host);
             back_up_and_copy(&host, &backups).await;
-            for (dir, length, customer) in [("/data", 10, 1_u64), ("/copy", 0, 2)] {
+            let erase_in = async |dir: &str, length: usize, customer: u64| {
                 let node = start_in(&host, shop(), dir).await;
                 node.list_erasures_beside(backups.clone());
                 rename_often(&node, length).await;
+                host.advance(EVERY).await;
                 node.people().erase(&customer, "a letter").await.expect("erased");
-                node.shutdown().await;
-            }
+                host.advance(2 * EVERY).await;
+                node
+            };
+            erase_in("/data", 10, 1).await.shutdown().await;
+            // The copy lacks that erasure, so it is held.
+            let copy = erase_in("/copy", 0, 2).await;
+            assert_eq!(erased(&host, &backups), ["1"]);
+            copy.resume_restored().await.expect("resumed");
+            host.advance(2 * EVERY).await;
             assert_eq!(erased(&host, &backups), ["1", "2"]);
         });
     }
