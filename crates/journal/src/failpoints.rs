@@ -197,6 +197,10 @@ failpoints! {
     BucketWithoutErasures = "bucket-without-erasures",
     /// The failure event of a send is recorded in a second effect, after its dead letter.
     FailureEventApart = "failure-event-apart",
+    /// A rejected send is removed although the program has not taken the rejection.
+    RejectedSendVanishes = "rejected-send-vanishes",
+    /// The follow-up of a send is recorded in a second effect, after the send is removed.
+    FollowUpApart = "follow-up-apart",
     /// A tenant may use the stream of another.
     OwnerUnchecked = "owner-unchecked",
     /// A release reads an event although it drops one of its values.

@@ -27,6 +27,8 @@ pub enum StagedSend {
         concurrency: Option<(String, u32)>,
         /// How it is attempted, and what is kept of it.
         policy: SendPolicy,
+        /// The command that is sent if this one ends badly.
+        or_else: Option<Box<EncodedCommand>>,
         /// The tenant for which it runs, if that is not the tenant of the transaction.
         tenant: Option<String>,
     },
@@ -62,7 +64,8 @@ impl Tx {
     /// Sends `command` once this transaction is recorded. A handler that rejects or fails sends nothing.
     ///
     /// A command whose handler takes a `Tx` takes effect exactly once, a saga begins once, and any other handler runs
-    /// at least once. No caller gets the answer. The transaction fails if the command is invalid.
+    /// at least once. No caller gets the answer, so a send that is rejected or fails for good is a dead letter, unless
+    /// it has an [`or_else`](SendOptions::or_else). The transaction fails if the command is invalid.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -84,6 +87,7 @@ impl Tx {
             key: None,
             concurrency: None,
             policy: SendPolicy::default(),
+            or_else: None,
             tenant: None,
         };
         self.stage_send(EncodedCommand::of(&command).map(send));
@@ -202,9 +206,43 @@ impl SendOptions<'_> {
     }
 
     /// Limits the attempts, and sets the delays between them. By default a send is retried for a day. After its last
-    /// attempt it is a dead letter.
+    /// attempt it is a dead letter, unless it has an [`or_else`](Self::or_else). A rejection is never retried.
     pub fn retry(self, retry: Retry) -> Self {
         self.change_policy(|policy| policy.retry = Some(retry))
+    }
+
+    /// Sends `command` if this send is rejected, has failed for the last time, or expires. It is then no dead letter.
+    ///
+    /// The follow-up is an ordinary send, with the tenant and the principal of this one. The effect that ends this send
+    /// enqueues it, so that happens exactly once. There is none if this send is replaced, removed or discarded.
+    ///
+    /// The transaction fails if this send begins a saga, which handles its failures itself. If nobody knows whether
+    /// another application has run the send, it is a dead letter, and nothing follows.
+    ///
+    /// ```
+    /// # use catga::prelude::*;
+    /// # use catga::resilience::Retry;
+    /// # use std::time::Duration;
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "invoice.charge")]
+    /// # struct Charge { number: u64 }
+    /// # #[derive(Command, Serialize, Deserialize)]
+    /// # #[command(name = "invoice.mark-failed")]
+    /// # struct MarkFailed { number: u64 }
+    /// # fn example(tx: &mut Tx, number: u64) {
+    /// tx.send(Charge { number })
+    ///     .retry(Retry::new(5, Duration::from_hours(1)))
+    ///     .or_else(MarkFailed { number });
+    /// # }
+    /// ```
+    pub fn or_else<C: Command>(self, command: C) -> Self {
+        self.follow_with(EncodedCommand::of(&command))
+    }
+
+    /// Ends the send without a dead letter if its handler rejects it, such as a reminder for an invoice that was paid
+    /// meanwhile. An [`or_else`](Self::or_else) then follows only the last failure and the expiry.
+    pub fn ignore_rejection(self) -> Self {
+        self.change_policy(|policy| policy.ignores_rejection = true)
     }
 
     /// Limits the time of each attempt, in place of `limits.attempt_timeout`, or of `limits.deadline` for a handler
@@ -235,7 +273,7 @@ impl SendOptions<'_> {
     }
 
     /// Keeps the result for `time` after the send has ended, at most 30 days, so that `node.sends().state` returns it.
-    /// The transaction fails unless the send is [named](Self::named).
+    /// The transaction fails unless the send is [named](Self::named). A rejection is such a result, and no dead letter.
     ///
     /// The time is measured by the wall clock. For a dead letter, it counts from the discard. A later send of the same
     /// name has its own status, if it keeps one. Otherwise the earlier status shows again after that send has ended.
@@ -243,6 +281,22 @@ impl SendOptions<'_> {
     /// The status has the whole answer, up to `limits.answer_bytes`. So put personal data into a `Personal`.
     pub fn keep_status(self, time: Duration) -> Self {
         self.change_policy(|policy| policy.keep_status = Some(time))
+    }
+
+    fn follow_with(self, follow_up: Result<EncodedCommand, Fault>) -> Self {
+        let mut staged = self.tx.shared.staged();
+        match (follow_up, staged.sends.last_mut()) {
+            (Ok(follow_up), Some(StagedSend::Send { or_else: or_else @ None, .. })) => {
+                *or_else = Some(Box::new(follow_up));
+            }
+            (Ok(_), _) => {
+                let message = format!("cannot send `{}`: it has two `or_else`", self.command);
+                staged.fail(Fault::invalid(message));
+            }
+            (Err(fault), _) => staged.fail(fault),
+        }
+        drop(staged);
+        self
     }
 
     fn change_policy(self, change: impl FnOnce(&mut SendPolicy)) -> Self {

@@ -20,6 +20,8 @@ pub struct SendPolicy {
     pub expires_after: Option<Duration>,
     /// How long after its end the result of the send is kept.
     pub keep_status: Option<Duration>,
+    /// True if a rejection ends the send without a dead letter or a follow-up.
+    pub ignores_rejection: bool,
 }
 
 impl SendPolicy {

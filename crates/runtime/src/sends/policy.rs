@@ -29,6 +29,8 @@ pub(crate) struct StoredPolicy {
     expires_ms: u64,
     #[prost(uint64, tag = "8")]
     pub(super) keep_status_ms: u64,
+    #[prost(bool, tag = "9")]
+    pub(super) ignores_rejection: bool,
 }
 
 impl StoredPolicy {
@@ -43,6 +45,7 @@ impl StoredPolicy {
             is_urgent: policy.is_urgent,
             expires_ms: policy.expires_after.map_or(0, expiry),
             keep_status_ms: policy.keep_status.map_or(0, millis),
+            ignores_rejection: policy.ignores_rejection,
             ..Self::default()
         };
         if let Some(retry) = policy.retry {

@@ -44,7 +44,7 @@ pub(crate) fn stage(
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency, policy, tenant } => {
+            StagedSend::Send { command, due, name, key, concurrency, policy, tenant, .. } => {
                 commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;

@@ -76,7 +76,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
 fn listed(sends: &[StagedSend]) -> String {
     super::numbered(sends.iter().map(|send| match send {
-        StagedSend::Send { command, due, name, key, concurrency, policy, tenant } => {
+        StagedSend::Send { command, due, name, key, concurrency, policy, or_else, tenant } => {
             let due = match due {
                 Due::After(wait) if wait.is_zero() => "at once".to_owned(),
                 Due::After(wait) => format!("after {wait:?}"),
@@ -91,7 +91,11 @@ fn listed(sends: &[StagedSend]) -> String {
             let has_policy = *policy != SendPolicy::default();
             let policy = if has_policy { format!(", with {policy:?}") } else { String::new() };
             let payload = payload_json(&command.payload);
-            format!("`{}` {payload} {due}{tenant}{name}{key}{limit}{policy}", command.name)
+            let or_else = or_else.as_ref().map(|follow_up| {
+                format!(", or else `{}` {}", follow_up.name, payload_json(&follow_up.payload))
+            });
+            let or_else = or_else.unwrap_or_default();
+            format!("`{}` {payload} {due}{tenant}{name}{key}{limit}{policy}{or_else}", command.name)
         }
         StagedSend::Unsend(name) => format!("unsend {name}"),
     }))

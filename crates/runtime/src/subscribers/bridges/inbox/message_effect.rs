@@ -100,6 +100,7 @@ impl MessageEffect<'_> {
                 key: if is_saga { saga_key.map(str::to_owned) } else { None },
                 concurrency: None,
                 policy,
+                or_else: None,
                 tenant: None,
             }];
             let mut replaced = None;
