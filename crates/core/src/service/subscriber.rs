@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
+use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError, Tx};
 
 /// Processes the events of one type after they are recorded or published.
 ///
@@ -26,7 +26,7 @@ use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
 /// # Cluster
 ///
 /// With [`Each::Cluster`], the leader owns the subscriber, and the journal stores the cursor. Deliveries may
-/// record events with a [`Tx`](crate::Tx). These are committed exactly once, in one effect with the move of
+/// record events with a [`Tx`]. These are committed exactly once, in one effect with the move of
 /// the cursor, on condition that the cursor is unchanged since the owner read it. So the effects of a
 /// former leader are rejected.
 ///
@@ -36,7 +36,8 @@ use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
 ///
 /// An event that keeps failing for some seconds is retried between the events of other streams. An event whose
 /// delivery fails too often becomes a dead letter, in one effect with the move of the cursor.
-/// [`ON_FAILURE`](Self::ON_FAILURE) decides what happens to later events.
+/// [`ON_FAILURE`](Self::ON_FAILURE) decides what happens to later events. With [`OR_ELSE`](Self::OR_ELSE), that effect
+/// enqueues a job instead.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a subscriber",
     note = "put `#[subscriber(name = \"…\", …)]` on a method of a `#[service]` block, or implement \
@@ -45,7 +46,7 @@ use crate::{Event, EventMeta, Position, Retry, Scope, SubscriberError};
 pub trait Subscriber: Send + Sync + 'static {
     /// The type of the events.
     type Event: Event;
-    /// [`Durable`](crate::Durable) with a [`Tx`](crate::Tx), which needs [`Each::Cluster`], or
+    /// [`Durable`](crate::Durable) with a [`Tx`], which needs [`Each::Cluster`], or
     /// [`Plain`](crate::Plain) without one.
     type Scope: Scope;
     /// The name, such as `confirm-by-mail`, which is stored.
@@ -59,6 +60,9 @@ pub trait Subscriber: Send + Sync + 'static {
     /// What happens to the events after a dead letter, with [`Each::Cluster`]. With [`Each::Node`] the subscriber
     /// pauses instead.
     const ON_FAILURE: OnFailure = OnFailure::Park;
+    /// Sends the follow-up for an event that has failed for good, with [`Each::Cluster`]. The event then leaves no dead
+    /// letter. If the follow-up cannot be enqueued, the event becomes a dead letter after all.
+    const OR_ELSE: Option<fn(&Self::Event, &mut Tx)> = None;
     /// The attempts at an event and the delays between them, in place of `limits.delivery_attempts`. The last attempt
     /// is then final, even if many events fail at once.
     const RETRY: Option<Retry> = None;

@@ -7,7 +7,7 @@ use syn::{Attribute, Meta, Token};
 use crate::syntax::errors::Errors;
 
 /// The options that belong to a method.
-const OWN: &[&str] = &["past_name"];
+const OWN: &[&str] = &["past_name", "or_else"];
 
 type Options = Punctuated<Meta, Token![,]>;
 

@@ -1,5 +1,6 @@
 //! The subscribers of a service. A method with `#[subscriber]` goes in; its type and its registration come out.
 
+mod or_else;
 mod settings;
 
 use proc_macro2::{Ident, Span, TokenStream};
@@ -31,6 +32,7 @@ pub(super) struct Subscriber {
     imported_events: bool,
     on_failure: Option<OnFailure>,
     retry: Option<Expr>,
+    or_else: Option<Expr>,
     /// In seconds.
     attempt_timeout: Option<u64>,
     concurrency: Option<usize>,
@@ -116,6 +118,7 @@ impl Subscriber {
             imported_events: settings.imported_events,
             on_failure: settings.on_failure,
             retry: settings.retry,
+            or_else: settings.or_else,
             attempt_timeout: settings.attempt_timeout,
             concurrency: settings.concurrency,
             past_name: settings.past_name,
@@ -165,6 +168,7 @@ impl Subscriber {
             }
         });
         let retry = self.retry.iter();
+        let or_else = self.or_else.as_ref().map(|make| or_else::constant(block, event, make));
         let concurrency = self.concurrency.iter();
         let past_name = self.past_name.iter();
         let imported = self.imported_events.then(|| quote! { const IMPORTED_EVENTS: bool = true; });
@@ -183,6 +187,7 @@ impl Subscriber {
                     const FROM: #root::plumbing::StartFrom = #root::plumbing::StartFrom::#from;
                     #imported
                     #on_failure
+                    #or_else
                     #(const RETRY: ::core::option::Option<#root::resilience::Retry> =
                         ::core::option::Option::Some(#retry);)*
                     #attempt_timeout

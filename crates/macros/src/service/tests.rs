@@ -220,6 +220,8 @@ fn all_errors_are_reported_and_valid_methods_are_expanded() {
                 async fn d2(&self, event: &B, tx: &mut Tx) -> Result<(), E> {}
                 #[subscriber(name = "e", concurrency = 0, past_name = "f")]
                 async fn e(&self, event: &A) -> Result<(), E> {}
+                #[subscriber(name = "g", each = "node", from = "now", or_else = |_: &A| Mark)]
+                async fn g(&self, event: &A) -> Result<(), E> {}
             }
         },
     );
@@ -245,6 +247,7 @@ fn all_errors_are_reported_and_valid_methods_are_expanded() {
         "1 to 1024 streams",
         "subscriber has a `concurrency`",
         "`past_name` is for subscribers of recorded events",
+        "`or_else` needs `each = \"cluster\"`",
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
     for (found, expected) in found.iter().zip(expected) {

@@ -37,6 +37,7 @@ pub(super) struct SubscriberSettings {
     pub(super) imported_events: bool,
     pub(super) on_failure: Option<OnFailure>,
     pub(super) retry: Option<Expr>,
+    pub(super) or_else: Option<Expr>,
     pub(super) attempt_timeout: Option<u64>,
     pub(super) concurrency: Option<usize>,
     pub(super) past_name: Option<LitStr>,
@@ -58,6 +59,7 @@ impl SubscriberSettings {
             "concurrency",
             "past_name",
             "imported_events",
+            "or_else",
         ];
         let mut options = Options::new("subscriber", known);
         if let Meta::NameValue(pair) = &attribute.meta {
@@ -84,6 +86,10 @@ impl SubscriberSettings {
                 "retry" => {
                     let like = "retry = Retry::fixed(3, Duration::from_secs(2))";
                     settings.retry = Some(value(option, input, like)?);
+                }
+                "or_else" => {
+                    let like = "or_else = |event: &Issued| MarkFailed { invoice: event.invoice }";
+                    settings.or_else = Some(value(option, input, like)?);
                 }
                 "attempt_timeout" => match seconds(option, input)? {
                     0 => {
@@ -149,6 +155,12 @@ impl SubscriberSettings {
         if options.has("retry") && !options.has("each") {
             let message = "`retry` is for subscribers of recorded events, which say `each`; an \
                            ephemeral event is delivered once";
+            errors.at(attribute.path().span(), message);
+        }
+        if options.has("or_else") && self.each != Some(Each::Cluster) {
+            let message = "`or_else` needs `each = \"cluster\"` and a recorded event, since only then \
+                           can the follow-up run exactly once; otherwise handle the error in the \
+                           method";
             errors.at(attribute.path().span(), message);
         }
         if options.has("concurrency") && self.each != Some(Each::Cluster) {
