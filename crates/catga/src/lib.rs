@@ -224,7 +224,7 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::{NextAll, Step, Waits};
 pub use catga_core::{
-    Aggregate, Answer, Boundary, Call, CipherError, Class, Command, Condition, Context, Contract,
+    Aggregate, Answer, Boundary, Calendar, Missed, ScheduleOptions, Call, CipherError, Class, Command, Condition, Context, Contract,
     DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault, FaultCode,
     FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index, IndexKey, Layer,
     Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Page, Paged,
@@ -244,6 +244,6 @@ pub use catga_macros::{
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Missed, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
+    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
     Sending, SingletonResult, StartError, StartFault, States, Wiring, read_locally,
 };

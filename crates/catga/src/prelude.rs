@@ -3,7 +3,7 @@
 #[cfg(feature = "servers")]
 pub use crate::OnServers;
 pub use crate::{
-    Answer, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta, Failure,
+    Answer, Calendar, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta, Failure,
     Fault, FieldFaults, Id, NoError, Node, Outside, OutsideError, Query, Rows, Saga, Table, Tag,
     Timestamp, Tx, Uuid, View, aggregate, contract, projection, rows, service, table,
 };

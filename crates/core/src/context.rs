@@ -23,7 +23,7 @@ pub use self::tx_reads::{
     EnteredLink, NotedRead, TaskReads, TxLink, TxRead, TxReads, TxReadsOf, ViewId,
 };
 pub use self::view_set::{ViewSet, ViewsReadBy};
-use crate::{MessageId, Position, ReadLevel, Report};
+use crate::{MessageId, Position, ReadLevel, Report, Timestamp};
 
 /// The metadata of a call. All fields are optional.
 ///
@@ -82,6 +82,9 @@ pub struct Context {
     /// How many attempts at the delivery, message, send or step have failed before this one.
     #[doc(hidden)]
     pub failed_attempts: u32,
+    /// The wall time of the [occurrence](Self::occurrence) that runs; zero if there is none.
+    #[doc(hidden)]
+    pub occurrence_ms: u64,
     /// Set if the command is a send or a step of another application. No nested call inherits it.
     #[doc(hidden)]
     pub receipt: Option<Arc<ReceiptRecord>>,
@@ -129,6 +132,18 @@ impl Context {
     /// ```
     pub fn attempt(&self) -> u32 {
         self.failed_attempts.saturating_add(1)
+    }
+
+    /// The time for which a [schedule](crate::Tx::schedule) runs this command, however late it is. The saga that the
+    /// command begins and the schedule's `or_else` have it too. It is `None` in any other call.
+    ///
+    /// ```
+    /// # fn example(tx: &mut catga::Tx) {
+    /// let period_begins = tx.context().occurrence().unwrap_or(tx.now());
+    /// # }
+    /// ```
+    pub fn occurrence(&self) -> Option<Timestamp> {
+        (self.occurrence_ms > 0).then(|| Timestamp::from_millis(self.occurrence_ms))
     }
 }
 

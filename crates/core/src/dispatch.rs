@@ -71,6 +71,7 @@ pub(crate) type Delivered = Result<(), SubscriberError>;
 /// The context of a call without options.
 pub static NO_CONTEXT: Context = Context {
     failed_attempts: 0,
+    occurrence_ms: 0,
     message_id: None,
     key: None,
     key_of_handler: None,

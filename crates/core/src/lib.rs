@@ -130,9 +130,9 @@ pub use tenant::{
     split_owner,
 };
 pub use tx::{
-    AggregateSlice, AggregateState, AggregateType, Due, IndexName, Loaded, Opened, SendOptions,
+    AggregateSlice, AggregateState, AggregateType, Calendar, Missed, ScheduleOptions, Due, IndexName, Loaded, Opened, SendOptions,
     SendPolicy, Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx,
     new_event,
 };
 #[doc(hidden)]
-pub use tx::{IndexCheck, read_state};
+pub use tx::{CalendarRule, IndexCheck, StagedSchedule, read_state};

@@ -1,6 +1,7 @@
 //! The transaction of a handler. It owns what the handler has loaded and staged. Streams come in from a source;
 //! events, sends and their conditions go out, and the runtime makes one effect of them.
 
+mod calendar;
 mod due;
 mod ending;
 mod folded;
@@ -10,6 +11,7 @@ mod index_check;
 mod loaded;
 mod opened;
 mod person;
+mod schedule;
 mod send;
 mod send_policy;
 mod small_map;
@@ -21,6 +23,7 @@ use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+pub use self::calendar::{Calendar, CalendarRule, Missed};
 pub use self::due::Due;
 pub use self::ending::StagedBoundary;
 pub use self::index::IndexName;
@@ -28,6 +31,7 @@ pub use self::index_check::IndexCheck;
 pub use self::loaded::Loaded;
 pub use self::opened::Opened;
 pub use self::person::StagedPerson;
+pub use self::schedule::{ScheduleOptions, StagedSchedule};
 pub use self::send::{SendOptions, StagedSend};
 pub use self::send_policy::SendPolicy;
 use self::source::RecordedAggregate;

@@ -201,6 +201,8 @@ failpoints! {
     RejectedSendVanishes = "rejected-send-vanishes",
     /// The follow-up of a send is recorded in a second effect, after the send is removed.
     FollowUpApart = "follow-up-apart",
+    /// A schedule goes on after the present time, not after the occurrence that has ended.
+    NextOccurrenceFromNow = "next-occurrence-from-now",
     /// A tenant may use the stream of another.
     OwnerUnchecked = "owner-unchecked",
     /// A release reads an event although it drops one of its values.

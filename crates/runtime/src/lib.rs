@@ -130,7 +130,7 @@ pub use sagas::{
     StepState, StepStatus,
 };
 pub use scheduler::listing::Listing;
-pub use sends::schedules::{Missed, Schedule, ScheduleStatus};
+pub use sends::schedules::{Schedule, ScheduleStatus};
 pub use sends::{SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};

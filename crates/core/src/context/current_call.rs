@@ -189,6 +189,7 @@ fn inheritable(context: &Context) -> Context {
         trace_state: context.trace_state.clone(),
         job: context.job.clone(),
         failed_attempts: context.failed_attempts,
+        occurrence_ms: context.occurrence_ms,
         ..Context::default()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{SendPolicy, Tx};
+use super::{SendPolicy, StagedSchedule, Tx};
 use crate::stream::{NAME_BYTES_MAX, checked_name};
 use crate::{Command, Due, EncodedCommand, Fault, Retry, StreamKey, Timestamp, check_tenant_name};
 
@@ -29,6 +29,8 @@ pub enum StagedSend {
         policy: SendPolicy,
         /// The command that is sent if this one ends badly.
         or_else: Option<Box<EncodedCommand>>,
+        /// Set if it recurs. `due` then has no meaning.
+        schedule: Option<Box<StagedSchedule>>,
         /// The tenant for which it runs, if that is not the tenant of the transaction.
         tenant: Option<String>,
     },
@@ -56,7 +58,7 @@ pub enum StagedSend {
 /// ```
 #[derive(Debug)]
 pub struct SendOptions<'t> {
-    tx: &'t mut Tx,
+    pub(super) tx: &'t mut Tx,
     command: &'static str,
 }
 
@@ -88,6 +90,7 @@ impl Tx {
             concurrency: None,
             policy: SendPolicy::default(),
             or_else: None,
+            schedule: None,
             tenant: None,
         };
         self.stage_send(EncodedCommand::of(&command).map(send));
@@ -95,6 +98,7 @@ impl Tx {
     }
 
     /// Removes the send that is [named](SendOptions::named) `name` in the transaction's tenant, if it has not run.
+    /// It also ends the [schedule](Self::schedule) of that name, with any occurrences that are due.
     ///
     /// ```
     /// # fn example(tx: &mut catga::Tx, order: u64) {

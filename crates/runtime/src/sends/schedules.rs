@@ -27,7 +27,7 @@ mod status;
 use std::any::type_name;
 use std::time::Duration;
 
-use catga_core::{Command, EncodedCommand, Fault, Retry, SendPolicy, Timestamp, check_tenant_name};
+use catga_core::{Command, EncodedCommand, Fault, Missed, Retry, SendPolicy, Timestamp, check_tenant_name};
 use catga_host::BoxFuture;
 
 use self::cron::Cron;
@@ -83,35 +83,6 @@ pub struct Schedule {
     command_type: (&'static str, u32),
     make: MakeCommand,
     run: Run,
-}
-
-/// Which missed occurrences of a [`Schedule`] still run, late.
-///
-/// A schedule misses occurrences during a pause, while there is no leader, and while its previous occurrence still
-/// runs.
-///
-/// # Example
-/// ```
-/// # use catga::prelude::*;
-/// use catga::{Missed, Schedule};
-/// # #[derive(Command, Serialize, Deserialize)]
-/// # #[command(name = "shop.open")]
-/// # struct OpenShop {}
-///
-/// // After an outage, the shop must not open in the middle of the night.
-/// let opening = Schedule::new("open-shop", "0 9 * * *", |_| OpenShop {}).missed(Missed::None);
-/// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Missed {
-    /// Only the latest one. The exception is a pause of the command's sends, as opposed to a pause of the schedule:
-    /// occurrences missed during such a pause run as with [`All`](Self::All).
-    #[default]
-    One,
-    /// The latest 100, oldest first.
-    All,
-    /// The latest one, if it can be sent at most a minute late.
-    None,
 }
 
 /// A [`Schedule`] whose name, expression and command were found valid when the node started.

@@ -76,12 +76,15 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
 fn listed(sends: &[StagedSend]) -> String {
     super::numbered(sends.iter().map(|send| match send {
-        StagedSend::Send { command, due, name, key, concurrency, policy, or_else, tenant } => {
+        StagedSend::Send { command, due, name, key, concurrency, policy, or_else, schedule, tenant } => {
             let due = match due {
                 Due::After(wait) if wait.is_zero() => "at once".to_owned(),
                 Due::After(wait) => format!("after {wait:?}"),
                 Due::At(time) => format!("at {time}"),
             };
+            let due = schedule.as_ref().map_or(due, |schedule| {
+                format!("by {:?}, with Missed::{:?}", schedule.calendar, schedule.missed)
+            });
             let name = name.as_ref().map(|name| format!(", named {name}")).unwrap_or_default();
             let key = key.as_ref().map(|key| format!(", with the key {key}")).unwrap_or_default();
             let tenant = tenant.as_ref().map(|tenant| format!(", for the tenant {tenant}"));

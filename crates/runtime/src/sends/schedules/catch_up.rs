@@ -109,7 +109,7 @@ impl CheckedSchedule {
             // work. Do not keep it if the schedule itself was paused at that time.
             Missed::One => sends_pause.contains(&ms) && !schedule_pause.contains(&ms),
             Missed::All => true,
-            Missed::None => false,
+            _ => false,
         };
 
         let due = cron.last_between(upto, until, MISSED_MAX);

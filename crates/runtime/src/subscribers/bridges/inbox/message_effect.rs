@@ -101,6 +101,7 @@ impl MessageEffect<'_> {
                 concurrency: None,
                 policy,
                 or_else: None,
+                schedule: None,
                 tenant: None,
             }];
             let mut replaced = None;
