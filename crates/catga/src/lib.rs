@@ -224,14 +224,15 @@ pub use uuid::Uuid;
 
 pub use catga_core::saga::{NextAll, Step, Waits};
 pub use catga_core::{
-    Aggregate, Answer, Boundary, Calendar, Missed, ScheduleOptions, Call, CipherError, Class, Command, Condition, Context, Contract,
-    DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault, FaultCode,
-    FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index, IndexKey, Layer,
-    Loaded, Message, MessageId, NoError, NodeName, Offset, Opened, Outcome, Page, Paged,
-    ParsePositionError, Past, Person, PersonCipher, Position, Projection, Query, ReadLevel,
-    RecordedEvent, RejectionKind, Replied, Report, Request, Rows, SendOptions, Service, SessionId,
-    Settled, SqlValue, Stream, StreamEvent, StreamKey, StreamName, Subscriber, SubscriberError,
-    Table, TableProjection, Tag, Timestamp, ToSqlValue, TraceContext, Tx, View, Wire, rows,
+    Aggregate, Answer, Boundary, Calendar, Call, CipherError, Class, Command, Condition, Context,
+    Contract, DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure, Fault,
+    FaultCode, FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index,
+    IndexKey, Layer, Loaded, Message, MessageId, Missed, NoError, NodeName, Offset, Opened,
+    Outcome, Page, Paged, ParsePositionError, Past, Person, PersonCipher, Position, Projection,
+    Query, ReadLevel, RecordedEvent, RejectionKind, Replied, Report, Request, Rows,
+    ScheduleOptions, SendOptions, Service, SessionId, Settled, SqlValue, Stream, StreamEvent,
+    StreamKey, StreamName, Subscriber, SubscriberError, Table, TableProjection, Tag, Timestamp,
+    ToSqlValue, TraceContext, Tx, View, Wire, rows,
 };
 #[cfg(feature = "cluster")]
 pub use catga_engine::ENGINE_VERSION;
@@ -244,6 +245,6 @@ pub use catga_macros::{
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState,
-    Sending, SingletonResult, StartError, StartFault, States, Wiring, read_locally,
+    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Schedule, SendState, Sending,
+    SingletonResult, StartError, StartFault, States, Wiring, read_locally,
 };

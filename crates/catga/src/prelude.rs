@@ -3,9 +3,9 @@
 #[cfg(feature = "servers")]
 pub use crate::OnServers;
 pub use crate::{
-    Answer, Calendar, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta, Failure,
-    Fault, FieldFaults, Id, NoError, Node, Outside, OutsideError, Query, Rows, Saga, Table, Tag,
-    Timestamp, Tx, Uuid, View, aggregate, contract, projection, rows, service, table,
+    Answer, Calendar, CallOptions, Catga, Client, Command, Delivery, DomainError, Event, EventMeta,
+    Failure, Fault, FieldFaults, Id, NoError, Node, Outside, OutsideError, Query, Rows, Saga,
+    Table, Tag, Timestamp, Tx, Uuid, View, aggregate, contract, projection, rows, service, table,
 };
 #[cfg(feature = "config")]
 pub use crate::{Config, WithConfig};

@@ -130,9 +130,9 @@ pub use tenant::{
     split_owner,
 };
 pub use tx::{
-    AggregateSlice, AggregateState, AggregateType, Calendar, Missed, ScheduleOptions, Due, IndexName, Loaded, Opened, SendOptions,
-    SendPolicy, Source, Staged, StagedBoundary, StagedPerson, StagedSend, StreamSlice, Tx,
-    new_event,
+    AggregateSlice, AggregateState, AggregateType, Calendar, Due, IndexName, Loaded, Missed,
+    Opened, ScheduleOptions, SendOptions, SendPolicy, Source, Staged, StagedBoundary, StagedPerson,
+    StagedSend, StreamSlice, Tx, new_event,
 };
 #[doc(hidden)]
 pub use tx::{CalendarRule, IndexCheck, StagedSchedule, read_state};

@@ -120,7 +120,8 @@ impl ScheduleOptions<'_> {
 
     fn change(self, change: impl FnOnce(&mut Option<Box<StagedSchedule>>)) -> Self {
         // The last staged send belongs to another call only if the transaction has already failed.
-        if let Some(StagedSend::Send { schedule, .. }) = self.0.tx.shared.staged().sends.last_mut() {
+        if let Some(StagedSend::Send { schedule, .. }) = self.0.tx.shared.staged().sends.last_mut()
+        {
             change(schedule);
         }
         self

@@ -27,7 +27,9 @@ mod status;
 use std::any::type_name;
 use std::time::Duration;
 
-use catga_core::{Command, EncodedCommand, Fault, Missed, Retry, SendPolicy, Timestamp, check_tenant_name};
+use catga_core::{
+    Command, EncodedCommand, Fault, Missed, Retry, SendPolicy, Timestamp, check_tenant_name,
+};
 use catga_host::BoxFuture;
 
 use self::cron::Cron;

@@ -76,7 +76,17 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
 
 fn listed(sends: &[StagedSend]) -> String {
     super::numbered(sends.iter().map(|send| match send {
-        StagedSend::Send { command, due, name, key, concurrency, policy, or_else, schedule, tenant } => {
+        StagedSend::Send {
+            command,
+            due,
+            name,
+            key,
+            concurrency,
+            policy,
+            or_else,
+            schedule,
+            tenant,
+        } => {
             let due = match due {
                 Due::After(wait) if wait.is_zero() => "at once".to_owned(),
                 Due::After(wait) => format!("after {wait:?}"),
