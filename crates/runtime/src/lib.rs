@@ -17,6 +17,7 @@ mod leases;
 mod maintenance;
 mod node;
 mod outside;
+mod retry;
 mod sagas;
 mod scheduler;
 mod sends;

@@ -14,6 +14,7 @@ use super::{
 const RUNTIME: &str = "crates/runtime/src/";
 const RUNTIME_LAYERS: &[&str] = &[
     "base",
+    "retry",
     "command",
     "history",
     "views",

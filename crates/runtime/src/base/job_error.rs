@@ -1,4 +1,4 @@
-//! [`JobError`], the error of an attempt at a send or at a saga's step.
+//! [`JobError`], the error of an attempt at a send, a saga's step or an inbox's message.
 //!
 //! It wraps a [`WorkError`], the error type of all background work, and adds two facts. [`JobErrorKind`] says whether
 //! the attempt counts as a failure and may be repeated. [`OwnError`] marks certain errors that the runtime itself has
@@ -15,7 +15,7 @@ use super::retry_hints::RetryHints;
 use super::supervisor::Interrupted;
 use super::work_error::WorkError;
 
-/// Why an attempt at a send or a step has no result.
+/// Why an attempt at a send, a step or a message has no result.
 #[derive(Debug)]
 pub(crate) struct JobError {
     pub(crate) kind: JobErrorKind,

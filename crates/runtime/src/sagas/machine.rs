@@ -88,7 +88,7 @@
 //! - [`planning`] records the steps that the function asks for, and [`new_plan`] builds and checks each plan.
 //! - [`attempts`] runs steps on this node, each as a [`step_attempt`]. In a test, [`injection`] replaces attempts.
 //! - [`finishing`] handles the end of an attempt, and [`results`] records its result.
-//! - [`retries`] schedules the next attempt, [`retry_policy`] applies `.retry(…)`, and [`streaks`] reports failures.
+//! - [`retries`] schedules the next attempt, [`retry_policy`] finds a `.retry(…)`, and [`streaks`] reports failures.
 //! - [`remote_calls`] runs steps in other applications, and [`remote_answers`] records their answers.
 //! - [`signals`] reads awaited events and children, [`event_wait`] searches one stream, and [`rounds`] decides which
 //!   saga gets an event. [`missed_events`] pauses a saga that may miss one.

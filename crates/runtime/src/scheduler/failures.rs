@@ -1,56 +1,25 @@
 //! Records the failed attempts of a job, such as a send or the step of a saga.
 //!
-//! These failures decide when the next attempt is made, whether the job is given up, and whether the leader's health
-//! warns about the job.
+//! From these failures, [`decide`] derives the next attempt. They also say whether the leader's health warns about the
+//! job.
 
 use std::time::Duration;
 
+use catga_core::Due;
 use prost::Message;
 
 use super::time::{Now, Time};
 use crate::base::error_texts::shortened;
-use crate::base::job_error::{JobError, JobErrorKind};
+use crate::base::job_error::JobError;
 use crate::base::retry_hints::record::RetryHintsRecord;
 use crate::base::retry_hints::{Reason, RetryHints};
 use crate::base::stored_texts;
 use crate::base::supervisor::{BACKOFF, Setback};
 use crate::command::Commands;
+use crate::retry::{Next, Policy, Tally, decide};
 
 /// The number of failed attempts at which the leader's health warns about a send or a step.
 const WARN_ATTEMPTS: u32 = 10;
-
-/// The shortest time between two attempts under a `Retry`, during an outage of the node itself.
-pub(crate) const OUTAGE_WAIT: Duration = Duration::from_secs(5);
-
-/// What a failed attempt means for a send or a step to which the program has given a `Retry`.
-pub(crate) enum UnderPolicy {
-    /// The attempt counts against the policy's limit. The next one begins after at least `wait_min`.
-    Counts { wait_min: Duration },
-    /// The node itself is unavailable. The attempt does not count, and is repeated after this time.
-    Waits(Duration),
-}
-
-impl UnderPolicy {
-    /// Returns `None` if the policy has no say: the error is permanent, or nothing has failed. That is so if the job
-    /// only waits for its turn at a guard's rate limit, or for a slow handler of another application.
-    ///
-    /// An attempt counts even if it was only postponed because a called system is down. Otherwise the job would never
-    /// give up.
-    pub(crate) fn of(error: &JobError) -> Option<Self> {
-        let wait_min = match (error.kind, error.hints().reason) {
-            (JobErrorKind::Permanent, _)
-            | (JobErrorKind::Postponed(_), Some(Reason::CalleeAtWork | Reason::Queued)) => {
-                return None;
-            }
-            (JobErrorKind::Postponed(wait), _) => wait,
-            (JobErrorKind::Transient, _) => Duration::ZERO,
-        };
-        if error.hints().is_node_outage() {
-            return Some(Self::Waits(wait_min.max(OUTAGE_WAIT)));
-        }
-        Some(Self::Counts { wait_min })
-    }
-}
 
 /// The failed attempts at a send or a step. They are stored in the journal, so that waiting for a retry takes no
 /// memory.
@@ -60,7 +29,7 @@ pub(crate) struct Failures {
     #[prost(uint32, tag = "1")]
     pub(crate) attempts: u32,
     /// The journal time at which `limits.retry_period` began. That is the time of the first failure, unless an outage
-    /// of the node has restarted the period: see [`add`](Self::add).
+    /// of the node has restarted the period: see [`decide`].
     #[prost(uint64, tag = "2")]
     pub(crate) since_ms: u64,
     #[prost(string, tag = "3")]
@@ -76,46 +45,45 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    /// Adds a failed attempt, and sets the time of the next one by the backoff.
-    ///
-    /// Returns false once the attempts have failed for `limits.retry_period`. That period restarts after an *outage of
-    /// the node*: errors which say that the journal, the leader or a view is unavailable.
-    pub(crate) fn add(&mut self, error: &JobError, commands: &Commands) -> bool {
-        let wait = BACKOFF.delay(self.attempts, commands.node.host.random());
-        self.add_with(wait, error, commands)
-    }
-
-    /// As [`add`](Self::add), with this `wait` in place of the backoff. The error may ask for a longer wait.
-    pub(crate) fn add_with(
-        &mut self,
-        wait: Duration,
-        error: &JobError,
-        commands: &Commands,
-    ) -> bool {
+    /// Adds an attempt that has failed with `error`, and sets the time of the next one by `policy`.
+    pub(crate) fn add(&mut self, policy: &Policy, error: &JobError, commands: &Commands) -> Next {
         let now = Now::of(commands);
-        // Start the period at the first failure. Restart it at each failure during an outage, and at the first failure
-        // afterwards, so that no job is given up because of an outage.
-        if self.attempts == 0 || error.hints().is_node_outage() || self.hints().is_node_outage() {
+        let journal_time = Duration::from_millis(now.journal_ms);
+        let random = commands.node.host.random();
+        let mut tally = self.tally(policy);
+        let next = decide(policy, &mut tally, error.kind, error.hints(), journal_time, random);
+        let is_first = self.attempts == 0 && tally.attempts > 0;
+        if let Some(since) = tally.since {
+            self.since_ms = since.as_millis() as u64;
+        } else if is_first || error.hints().is_of_node() {
             self.since_ms = now.journal_ms;
         }
-        self.next_attempt = now.after(wait.max(error.hints().wait()));
-        self.attempts = self.attempts.saturating_add(1);
-        self.set_last_error(&error.to_string(), error.hints());
+        self.attempts = tally.attempts;
 
-        let failing_for = Duration::from_millis(now.journal_ms.saturating_sub(self.since_ms));
-        failing_for < commands.node.limits.retry_period
+        self.next_attempt = match next {
+            Next::Postponed(wait) => {
+                self.postpone(error, wait, commands);
+                return next;
+            }
+            // The delay of a `Retry` may be long, so treat it like a timer: time in which no node ran counts towards it.
+            Next::Retry(wait) if policy.retry.is_some() => {
+                let mut time = now.after(wait);
+                time.set_after = now.time_of(Due::After(wait)).set_after;
+                time
+            }
+            Next::Retry(wait) => now.after(wait),
+            Next::DeadLetter => now.after(error.hints().wait()),
+        };
+        self.set_last_error(&error.to_string(), error.hints());
+        next
     }
 
-    /// Notes that the node has no room for an attempt. Returns false once that has lasted for `limits.retry_period`.
-    ///
-    /// Call this before the error is stored: if the last error was another one, the period begins now.
-    pub(crate) fn note_overload(&mut self, commands: &Commands) -> bool {
-        let now_ms = Now::of(commands).journal_ms;
-        if !self.hints().is_of_node() {
-            self.since_ms = now_ms;
-        }
-        Duration::from_millis(now_ms.saturating_sub(self.since_ms))
-            < commands.node.limits.retry_period
+    /// The record does not say whether the period is running, but its last error does.
+    fn tally(&self, policy: &Policy) -> Tally {
+        let hints = self.hints();
+        let has_begun = if policy.retry.is_some() { hints.is_of_node() } else { self.attempts > 0 };
+        let is_running = has_begun && !hints.is_node_outage();
+        Tally { attempts: self.attempts, since: is_running.then(|| Duration::from_millis(self.since_ms)) }
     }
 
     /// Schedules the next attempt without counting a failure.

@@ -7,7 +7,7 @@
 //! - [`target`] is what gets the events: a subscriber, an outbox or an inbox. It also classifies their errors.
 //! - [`methods`] selects the method of a subscriber that takes an event.
 //! - [`supervision`] gives one call its time limit and its span.
-//! - [`retry_policy`] has the number of attempts, and the delays between them.
+//! - [`retry_policy`] applies the rules for retries to a subscriber.
 //! - [`lineage`] tells the subscribers about restores from backups, so that a restore changes no idempotency key.
 //! - [`pause`] pauses a subscriber that cannot go on, until an operator resumes it or skips the event.
 //! - [`interruption`] stops a subscriber that an operator has paused.

@@ -24,6 +24,7 @@ use super::run::Run;
 use crate::base::job_error::JobError;
 use crate::base::stored_texts::QUOTE;
 use crate::command::stored::StoredCommand;
+use crate::retry::{Policy, WorkClass};
 use crate::sagas::records::event::{SagaChange, StepKind};
 use crate::sagas::records::record::Blocker;
 
@@ -137,7 +138,8 @@ impl Machine {
         {
             let error = JobError::permanent_because(blocker.reason.clone());
             let commands = &self.run.scheduler.commands;
-            saga.failures.change(step, |failures| failures.add(&error, commands));
+            let policy = Policy::new(WorkClass::Job, None, &commands.node.limits);
+            saga.failures.change(step, |failures| failures.add(&policy, &error, commands));
         }
     }
 }

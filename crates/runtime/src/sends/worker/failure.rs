@@ -1,20 +1,11 @@
 //! Records that an attempt at a send has failed, and drops a send that has expired.
 //!
-//! | the attempt | by default | with the send's own `Retry` |
-//! |---|---|---|
-//! | waits for its turn at a guard's rate limit | does not count | does not count |
-//! | is postponed by an open circuit breaker | does not count | counts |
-//! | fails during an outage of the node | counts, and restarts `limits.retry_period` | does not count |
-//! | finds the node overloaded | counts | does not count for `limits.retry_period` |
-//! | fails with another transient error | counts | counts |
-//! | is the last one | after failing for `limits.retry_period` | as the policy says |
-//!
 //! After the last attempt or a permanent error, the send is a dead letter: its record is written again without a due
 //! time and without a pointer, so no worker starts for it until an operator retries it.
 
 use std::time::Duration;
 
-use catga_core::{Due, Fault, FaultCode, Retry};
+use catga_core::{Fault, FaultCode};
 use catga_journal::failpoints::Failpoint;
 
 use super::due_send::DueSend;
@@ -24,21 +15,10 @@ use crate::base::failure_events::SendFailure;
 use crate::base::job_error::{JobError, JobErrorKind, OwnError};
 use crate::command::commit::Writes;
 use crate::command::stored::derived_key;
-use crate::scheduler::Scheduler;
-use crate::scheduler::failures::{OUTAGE_WAIT, UnderPolicy};
-use crate::scheduler::time::Now;
+use crate::retry::{Next, Policy, WorkClass};
 use crate::sends::policy::has_passed;
 use crate::sends::schedules::Occurrence;
 use crate::sends::stored::StoredSend;
-
-/// What follows a failed attempt.
-#[derive(Clone, Copy, PartialEq)]
-enum Next {
-    /// The attempt does not count, and is repeated after this time.
-    Postponed(Duration),
-    Retry,
-    DeadLetter,
-}
 
 impl DueSend<'_> {
     /// Records that the attempt has failed with `error`. `occurrence` is set if a schedule has made the send.
@@ -52,15 +32,9 @@ impl DueSend<'_> {
         let report = AttemptReport::new(self.sends, self.name, &self.send.record, &context);
         self.adapt_record_to(error);
 
-        let next = match (self.send.record.policy().retry(), UnderPolicy::of(error)) {
-            (Some(retry), Some(UnderPolicy::Counts { wait_min })) => {
-                self.count_by_policy(retry, error, wait_min)
-            }
-            (Some(_), Some(UnderPolicy::Waits(wait))) => Next::Postponed(wait),
-            _ => self.count_by_default(error, occurrence),
-        };
+        let policy = self.retry_policy(occurrence);
+        let next = self.send.record.failures.add(&policy, error, commands);
         if let Next::Postponed(wait) = next {
-            self.send.record.failures.postpone(error, wait, commands);
             report.postponed(&self.send.record.failures, wait);
         }
 
@@ -83,7 +57,7 @@ impl DueSend<'_> {
         // removed. Either way, nothing is left to record.
         let is_recorded = commands.committer.commit_writes(writes, &context).await?.is_some();
         if !matches!(next, Next::Postponed(_)) {
-            report.failed(&failures, &error.to_string(), next == Next::Retry, is_recorded);
+            report.failed(&failures, &error.to_string(), next != Next::DeadLetter, is_recorded);
         }
         Ok(())
     }
@@ -109,45 +83,15 @@ impl DueSend<'_> {
         Ok(())
     }
 
-    /// Counts the failure against the send's own policy.
-    fn count_by_policy(&mut self, retry: Retry, error: &JobError, wait_min: Duration) -> Next {
+    /// The policy of the send. A pause of its command or of its schedule restarts `limits.retry_period`.
+    fn retry_policy(&self, occurrence: Option<Occurrence<'_>>) -> Policy {
         let commands = &self.scheduler.commands;
-        let failures = &mut self.send.record.failures;
-        // The node's overload is no failure of this send. But the wait has a limit, since a handler may make more sends
-        // than `limits.sends` ever allows.
-        let is_overload = error.hints().is_of_node();
-        if is_overload && failures.note_overload(commands) {
-            return Next::Postponed(wait_min.max(OUTAGE_WAIT));
-        }
-        let attempts = failures.attempts.saturating_add(1);
-        let delay = retry.delay_after(attempts, commands.node.host.random()).max(wait_min);
-        failures.add_with(delay, error, commands);
-        // A delay may be long, so treat it like a timer: time in which no node ran counts towards it.
-        failures.next_attempt.set_after = Now::of(commands).time_of(Due::After(delay)).set_after;
-        if retry.allows_more_than(attempts) && !is_overload {
-            Next::Retry
-        } else {
-            Next::DeadLetter
-        }
-    }
-
-    /// Counts the failure against `limits.retry_period`, unless the attempt is postponed.
-    fn count_by_default(&mut self, error: &JobError, occurrence: Option<Occurrence<'_>>) -> Next {
-        if let JobErrorKind::Postponed(wait) = error.kind {
-            return Next::Postponed(wait);
-        }
-        let scheduler = self.scheduler;
-        let record = &mut self.send.record;
-        let is_in_retry_period = record.failures.add(error, &scheduler.commands)
-            || is_resumed_lately(scheduler, Pausable::Sends, &record.command.name)
-            || occurrence.is_some_and(|occurrence| {
-                is_resumed_lately(scheduler, Pausable::Schedule, occurrence.schedule())
-            });
-        if is_in_retry_period && error.kind == JobErrorKind::Transient {
-            Next::Retry
-        } else {
-            Next::DeadLetter
-        }
+        let record = &self.send.record;
+        let now_ms = commands.node.host.wall_ms();
+        let policy = Policy::new(WorkClass::Job, record.policy().retry(), &commands.node.limits)
+            .after_pause(commands.pauses.unpaused_for(Pausable::Sends, &record.command.name, now_ms));
+        let Some(occurrence) = occurrence else { return policy };
+        policy.after_pause(commands.pauses.unpaused_for(Pausable::Schedule, occurrence.schedule(), now_ms))
     }
 
     /// The writes that make the send a dead letter.
@@ -183,12 +127,4 @@ impl DueSend<'_> {
 
         record.failures.is_by_crash = error.own == Some(OwnError::Crashed);
     }
-}
-
-/// True if `name` is paused, or was resumed less than `limits.retry_period` ago. A failing send is then still retried,
-/// since the retry period restarts when a pause ends.
-fn is_resumed_lately(scheduler: &Scheduler, kind: Pausable, name: &str) -> bool {
-    let node = &scheduler.node;
-    let unpaused_for = scheduler.commands.pauses.unpaused_for(kind, name, node.host.wall_ms());
-    unpaused_for < node.limits.retry_period
 }

@@ -5,12 +5,17 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use catga_broker::TableBacklog;
+use catga_host::Host;
 use parking_lot::Mutex;
 
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 use crate::{SubscriberState, SubscriberStatus};
+
+/// How often an item that waits for its retry checks whether an operator has skipped it.
+const SKIP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of one bridge as operators see it. It has [`Lane`]s only while this node runs the bridge.
 #[derive(Debug, Default)]
@@ -112,6 +117,13 @@ impl Lane {
 }
 
 impl RetriedItem {
+    /// Sleeps until the monotonic time `due`, or until an operator skips the item.
+    pub(super) async fn wait_until(&self, host: &dyn Host, due: Duration) {
+        while host.now() < due && !self.is_skipped() {
+            host.sleep(due.saturating_sub(host.now()).min(SKIP_CHECK_INTERVAL)).await;
+        }
+    }
+
     /// True once an operator has skipped the item.
     pub(super) fn is_skipped(&self) -> bool {
         self.is_skipped.load(Ordering::Relaxed)

@@ -267,5 +267,5 @@ fn delay_of(event: &FailedEvent, owner: &Owner) -> Duration {
     if subscription.retry.is_some() && !has_counted {
         return Duration::ZERO;
     }
-    subscription.delay_after(failed, &commands.node)
+    subscription.retry_policy(&commands.node).delay_after(failed, owner.host().random())
 }

@@ -14,21 +14,16 @@
 
 use std::time::Duration;
 
-use catga_core::Timestamp;
-
-use super::outcome::{DeliveryOutcome, LastFailure, StopReason};
+use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::target::DeliveryError;
 use crate::Pausable;
-use crate::base::retry_hints::{Outage, RetryHints};
-use crate::base::work_error::WorkError;
+use crate::base::job_error::JobErrorKind;
+use crate::base::retry_hints::RetryHints;
+use crate::retry::{Next, OUTAGE_WAIT, Policy, Tally, decide};
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::dead_letters::queue::FailedEvent;
-
-/// The delay between the attempts at a deferred event during an outage of the node's own parts, such as the journal or
-/// a view.
-const OUTAGE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl OwnershipEpoch<'_> {
     /// Makes one attempt at the failed event at `position`. If an attempt has been running in a task, takes its result
@@ -45,7 +40,7 @@ impl OwnershipEpoch<'_> {
         };
 
         let attempt = before.attempts.saturating_add(1);
-        let failure = match self.attempt(&event, attempt, &if_delivered).await? {
+        let (kind, error) = match self.attempt(&event, attempt, &if_delivered).await? {
             DeliveryOutcome::Delivered => {
                 self.retries.forget(position);
                 // The success is recorded at once, so that operators no longer see the dead letter.
@@ -59,30 +54,33 @@ impl OwnershipEpoch<'_> {
                 self.retries.postpone(position, owner.host().now().saturating_add(wait));
                 return Ok(());
             }
-            DeliveryOutcome::Failed(DeliveryError::Failed(error))
-                if waits_for_outage(owner, &error, before.at) =>
-            {
-                self.retries.last_probe = Some(position);
-                tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
-                let wait = OUTAGE_INTERVAL.max(error.hints.wait());
-                self.retries.postpone(position, owner.host().now().saturating_add(wait));
-                return Ok(());
-            }
-            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => LastFailure::transient(error),
+            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => (JobErrorKind::Transient, error),
             DeliveryOutcome::Failed(
                 DeliveryError::Permanent(error) | DeliveryError::Unreadable(error),
-            ) => LastFailure::permanent(error),
+            ) => (JobErrorKind::Permanent, error),
         };
 
-        let mut failed = FailedEvent::new(&event, attempt, &failure.error, owner.wall_time());
-        if failure.is_transient {
+        let (policy, mut tally) = retries_of(&before, owner);
+        let now = Duration::from_millis(owner.host().wall_ms());
+        let is_overdue = tally.since.is_some_and(|since| policy.is_overdue(since, now));
+        let next = decide(&policy, &mut tally, kind, error.hints, now, owner.host().random());
+        if let Next::Postponed(wait) = next {
+            self.retries.last_probe = Some(position);
+            tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
+            self.retries.postpone(position, owner.host().now().saturating_add(wait.max(OUTAGE_WAIT)));
+            return Ok(());
+        }
+
+        let is_transient = kind == JobErrorKind::Transient;
+        let mut failed = FailedEvent::new(&event, attempt, &error, owner.wall_time());
+        if is_transient {
             // A *doubtful* event may have failed only because a called system is down. If that outage has already made
             // enough dead letters to alert operators, keep the event deferred even after its last attempt.
             let stays_deferred = before.is_doubtful
                 && if_delivered.queue().withholds_dead_letters()
-                && is_within_retry_period(owner, before.at);
+                && !is_overdue;
             failed.attempts_left = before.attempts_left.saturating_sub(1);
-            failed.is_deferred = before.is_deferred && (failed.attempts_left > 0 || stays_deferred);
+            failed.is_deferred = before.is_deferred && (next != Next::DeadLetter || stays_deferred);
             failed.is_doubtful = before.is_doubtful;
         }
         self.retries.schedule(&failed, owner);
@@ -90,7 +88,7 @@ impl OwnershipEpoch<'_> {
         // An event with no attempts left is attempted only to see whether an outage is over. Do not record such a
         // failure, or a long outage would keep adding to the journal. The exception is a failure that turns a deferred
         // event into a dead letter.
-        let was_outage_probe = failure.is_transient && before.attempts_left == 0;
+        let was_outage_probe = is_transient && before.attempts_left == 0;
         if was_outage_probe && failed.is_deferred == before.is_deferred {
             return Ok(());
         }
@@ -111,22 +109,14 @@ fn give_up_forgotten(before: FailedEvent) -> FailedEvent {
     }
 }
 
-/// True if `error` reports an outage of the node itself, and the event should wait it out without using up an attempt.
-fn waits_for_outage(owner: &Owner, error: &WorkError, failed_at: Timestamp) -> bool {
-    match owner.subscription.outage(error.hints) {
-        None => false,
-        Some(Outage::Unavailable) => true,
-        // The event itself may cause an overload, so this wait has a limit.
-        Some(Outage::Overload) => is_within_retry_period(owner, failed_at),
-    }
-}
-
-/// True if `limits.retry_period` has not passed since the failure that was recorded at `failed_at`. The period begins
-/// anew when an operator ends a pause of the subscriber.
-fn is_within_retry_period(owner: &Owner, failed_at: Timestamp) -> bool {
+/// The policy and the tally of `event`, on the wall clock. Its period begins at its last recorded failure.
+fn retries_of(event: &FailedEvent, owner: &Owner) -> (Policy, Tally) {
     let Owner { subscription, commands, .. } = owner;
     let now_ms = owner.host().wall_ms();
-    let since_pause = commands.pauses.unpaused_for(Pausable::Subscriber, subscription.name, now_ms);
-    let since_failure = Duration::from_millis(now_ms.saturating_sub(failed_at.as_millis()));
-    since_failure.min(since_pause) < commands.node.limits.retry_period
+    let unpaused_for = commands.pauses.unpaused_for(Pausable::Subscriber, subscription.name, now_ms);
+    let mut policy = subscription.retry_policy(&commands.node).after_pause(unpaused_for);
+    // The event keeps its attempts left, even if this release allows fewer.
+    policy.attempts_max = policy.attempts_max.max(event.attempts_left);
+    let attempts = policy.attempts_max - event.attempts_left;
+    (policy, Tally { attempts, since: Some(Duration::from_millis(event.at.as_millis())) })
 }

@@ -22,6 +22,7 @@ use super::target::DeliveryError;
 use crate::base::race::race;
 use crate::base::work_error::WorkError;
 use crate::command::commit::Writes;
+use crate::retry::Next;
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
@@ -234,22 +235,11 @@ pub(super) fn count_early_failure(
     attempts: &mut u32,
     started: Duration,
 ) -> Option<Duration> {
-    // An outage of the node's own parts, such as the journal or a view, is not the event's fault, so it uses up no
-    // attempt.
-    let Owner { subscription, commands, .. } = owner;
-    let is_outage = subscription.outage(error.hints).is_some();
-    let backoff = if is_outage {
-        owner.work.failed(error)
-    } else {
-        subscription.delay_after(*attempts + 1, &commands.node)
+    let wait = match owner.subscription.after_failure(&owner.commands.node, attempts, error.hints) {
+        Next::Postponed(wait) => owner.work.failed(error).max(wait),
+        Next::Retry(wait) => wait,
+        Next::DeadLetter => return None,
     };
-    let wait = backoff.max(error.hints.wait());
-    if !is_outage {
-        *attempts += 1;
-    }
-
-    let is_in_time =
-        owner.host().now().saturating_sub(started).saturating_add(wait) <= BLOCKING_TIME_MAX;
-    let has_attempts_left = *attempts < subscription.attempts_max(&commands.node);
-    (is_in_time && has_attempts_left).then_some(wait)
+    let blocked_for = owner.host().now().saturating_sub(started).saturating_add(wait);
+    (blocked_for <= BLOCKING_TIME_MAX).then_some(wait)
 }

@@ -1,49 +1,43 @@
-//! Says how often a subscriber attempts an event, and how long it waits between the attempts.
+//! Applies the rules of [`retry`](crate::retry) to a subscriber.
 //!
-//! | | by default | with the option `retry` |
-//! |---|---|---|
-//! | attempts | `limits.delivery_attempts` | those of the policy |
-//! | delays | from 100 ms, doubling up to a minute | those of the policy |
-//! | a circuit breaker is open, or the subscriber returns `overloaded` | the attempt does not count | it counts |
-//! | events of many streams fail | that is an [outage](crate::subscribers::dead_letters::queue) | each gives up |
-//!
-//! An outage of the node itself, such as a lost leader, uses up no attempt in either case. Neither does the wait for a
-//! guard's rate limit. Sends and steps apply a `Retry` in the same way.
+//! Without the option `retry`, failing events of many streams are also an
+//! [outage](crate::subscribers::dead_letters::queue), during which none of them gives up.
 
 use std::time::Duration;
 
 use super::target::DeliveryError;
 use crate::base::context::NodeContext;
-use crate::base::retry_hints::{Outage, Reason, RetryHints};
-use crate::base::supervisor::BACKOFF;
+use crate::base::job_error::JobErrorKind;
+use crate::base::retry_hints::RetryHints;
+use crate::retry::{Next, Policy, Tally, WorkClass, decide};
 use crate::subscribers::Subscription;
 
 impl Subscription {
+    pub(crate) fn retry_policy(&self, node: &NodeContext) -> Policy {
+        Policy::new(WorkClass::Subscriber, self.retry, &node.limits)
+    }
+
     /// The number of attempts in a full set.
     pub(crate) fn attempts_max(&self, node: &NodeContext) -> u32 {
-        self.retry.map_or(node.limits.delivery_attempts, |retry| retry.attempts)
+        self.retry_policy(node).attempts_max
     }
 
-    /// The delay after `failed` attempts of one set.
-    pub(crate) fn delay_after(&self, failed: u32, node: &NodeContext) -> Duration {
+    /// Decides what follows a transient error of an event that is not set aside, and updates `failed`, the number of
+    /// attempts that have counted. No period runs for such an event.
+    pub(crate) fn after_failure(&self, node: &NodeContext, failed: &mut u32, hints: RetryHints) -> Next {
+        let policy = self.retry_policy(node).without_period();
+        let mut tally = Tally { attempts: *failed, since: None };
         let random = node.host.random();
-        match self.retry {
-            Some(retry) => retry.delay_after(failed, random),
-            None => BACKOFF.delay(failed.saturating_sub(1), random),
-        }
+        let next = decide(&policy, &mut tally, JobErrorKind::Transient, hints, Duration::ZERO, random);
+        *failed = tally.attempts;
+        next
     }
 
-    /// The outage that an error with `hints` reports. An attempt that fails for that reason does not count.
-    pub(crate) fn outage(&self, hints: RetryHints) -> Option<Outage> {
-        if self.retry.is_some() && !hints.is_of_node() { None } else { hints.outage() }
-    }
-
-    /// Turns an attempt that a circuit breaker has postponed into a failed one, if the subscriber has a policy. Otherwise three
-    /// attempts could last as long as the outage of the called system.
-    pub(super) fn count_postponed(&self, error: DeliveryError) -> DeliveryError {
+    /// Turns a postponed call into a failed one if it counts, so that the event can be set aside.
+    pub(super) fn count_postponed(&self, node: &NodeContext, error: DeliveryError) -> DeliveryError {
         match error {
             DeliveryError::Postponed { mut error, wait, .. }
-                if self.retry.is_some() && error.hints.reason != Some(Reason::Queued) =>
+                if self.retry_policy(node).counts_postponed(error.hints) =>
             {
                 error.hints = error.hints.with_wait(wait);
                 DeliveryError::Failed(error)

@@ -65,7 +65,7 @@ impl Subscription {
         let watch = commands.node.error_texts.watch();
         let attempted = work.attempt(item, time_limit, work.timed(delivery)).await;
         let mut delivered = match attempted {
-            Ok(returned) => returned.map_err(|error| self.count_postponed(error)),
+            Ok(returned) => returned.map_err(|error| self.count_postponed(&commands.node, error)),
             Err(why) => Err(self.interruption_error(why)),
         };
 

@@ -19,6 +19,7 @@ use crate::base::race::{race, unless};
 use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
+use crate::retry::Next;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};
 use crate::subscribers::delivery::target::{DeliveryError, DeliveryOrigin};
@@ -179,12 +180,12 @@ impl<'a> NodeSubscriber<'a> {
     async fn deliver_or_pause(&self, event: &RecordedEvent) -> Result<(), Stopped> {
         let Self { subscription, commands, work } = self;
         let host = &*commands.node.host;
-        let attempts_max = subscription.attempts_max(&commands.node);
 
         let Some(origin) = self.origin_if_due(event) else { return Ok(()) };
 
-        let mut attempt = 1;
+        let mut failed = 0;
         loop {
+            let attempt = failed + 1;
             if subscription.is_paused_by_operator(commands) {
                 race(self.stopped(), subscription.until_resumed(commands, work)).await?;
             }
@@ -211,46 +212,40 @@ impl<'a> NodeSubscriber<'a> {
             } else {
                 subscription.attempt(commands, work, event, attempt, delivery).await
             };
-            let delivered = delivered.map_err(|error| self.postpone_if_outage(error));
 
-            let reason_to_pause = match delivered {
+            let (next, error) = match delivered {
                 Ok(()) => {
                     subscription.running();
                     return Ok(());
                 }
-                Err(DeliveryError::Failed(error)) if attempt < attempts_max => {
-                    subscription.retrying(event, attempt, &error.text);
-                    // All later events wait for this one, so the supervisor treats the failure like an outage.
-                    work.failed(&error);
-                    let wait = subscription.delay_after(attempt, &commands.node);
-                    sleep(wait.max(error.hints.wait())).await;
-                    attempt += 1;
-                    continue;
+                Err(DeliveryError::Failed(error)) => self.after_failure(&mut failed, error),
+                Err(DeliveryError::Postponed { error, wait, .. }) => (Next::Postponed(wait), error),
+                Err(DeliveryError::Permanent(error) | DeliveryError::Unreadable(error)) => {
+                    (Next::DeadLetter, error)
                 }
-                Err(DeliveryError::Postponed { error, wait, .. }) => {
-                    let postponed = subscription.postpone(attempt - 1, &error.text, sleep(wait));
+            };
+            let is_skipped = match next {
+                Next::Retry(wait) => {
+                    subscription.retrying(event, attempt, &error.text);
+                    sleep(wait).await;
+                    false
+                }
+                Next::Postponed(wait) => {
+                    let postponed = subscription.postpone(failed, &error.text, sleep(wait));
                     let is_skipped = race(self.stopped(), postponed).await?;
                     if is_skipped {
                         subscription.running();
-                        return Ok(());
                     }
-                    // A postponed attempt does not count.
-                    continue;
+                    is_skipped
                 }
-                Err(DeliveryError::Failed(error)) => {
-                    format!("it failed {attempt} times; last error: {error}")
-                }
-                Err(DeliveryError::Permanent(error) | DeliveryError::Unreadable(error)) => {
-                    error.text
+                Next::DeadLetter => {
+                    failed = 0;
+                    race(self.stopped(), subscription.pause_at(work, event, &error.text)).await?
                 }
             };
-
-            let pause = subscription.pause_at(work, event, &reason_to_pause);
-            let is_skipped = race(self.stopped(), pause).await?;
             if is_skipped {
                 return Ok(());
             }
-            attempt = 1;
         }
     }
 
@@ -274,15 +269,16 @@ impl<'a> NodeSubscriber<'a> {
         Some(DeliveryOrigin { name: key_name, incarnation: subscription.origin(event) })
     }
 
-    /// Turns a failure that an outage has caused into a postponement, which uses up no attempt.
-    fn postpone_if_outage(&self, error: DeliveryError) -> DeliveryError {
-        match error {
-            DeliveryError::Failed(error) if self.subscription.outage(error.hints).is_some() => {
-                let wait = self.work.failed(&error).max(error.hints.wait());
-                DeliveryError::Postponed { error, wait, has_called: false }
-            }
-            error => error,
+    /// Decides what follows a transient `error`, and returns that with the error to report. All later events wait for
+    /// this one, so the supervisor treats each retry like an outage.
+    fn after_failure(&self, failed: &mut u32, mut error: WorkError) -> (Next, WorkError) {
+        let mut next = self.subscription.after_failure(&self.commands.node, failed, error.hints);
+        match &mut next {
+            Next::Postponed(wait) => *wait = self.work.failed(&error).max(*wait),
+            Next::Retry(_) => _ = self.work.failed(&error),
+            Next::DeadLetter => error.text = format!("it failed {failed} times; last error: {error}"),
         }
+        (next, error)
     }
 
     /// Ready once the node is shutting down.

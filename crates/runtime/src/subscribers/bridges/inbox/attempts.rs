@@ -19,7 +19,7 @@
 //! | running  | one of these limits is reached, or the error is permanent     | failed                    |
 //! | running  | an attempt fails after an operator has skipped the message    | failed                    |
 //!
-//! [`retries`] decides what follows a failed attempt. With `Inbox::retry`, that policy replaces both limits.
+//! [`retries`] applies these limits. With `Inbox::retry`, that policy replaces both limits.
 
 mod other_keys;
 mod retries;
@@ -31,7 +31,7 @@ use std::time::Duration;
 use catga_broker::BrokerMessage;
 use catga_core::{Context, EncodedCommand, Fault, FaultCode, Offset, StreamName};
 
-use self::retries::{AttemptError, MessageRetries, RetryWait};
+use self::retries::{MessageRetries, classify};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
 use super::failed_message::FailedMessage;
 use super::intake::{Intake, Interruption};
@@ -39,6 +39,7 @@ use super::mapping::{HAS_PASSWORD, MappedMessage};
 use super::message_effect::MessageEffect;
 use super::message_key::{MessageKey, Seen};
 use super::partition_record::offset_moved;
+use crate::base::job_error::JobError;
 use crate::base::race::race;
 use crate::base::stored_texts::{OTHER_CONTENT, split_code};
 use crate::base::supervisor::Work;
@@ -46,8 +47,7 @@ use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
 use crate::command::sends::ids::OF_MESSAGE;
 
-/// How often to check whether a paused inbox may go on, and whether an operator has skipped a message that waits for
-/// its retry.
+/// How often to check whether a paused inbox may go on.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The error of a message without an id, in an inbox that needs ids.
@@ -219,15 +219,15 @@ impl Intake<'_> {
                     let time_limit = self.target.inbox.time_limit(&node.limits);
                     let run = work.attempt(item, time_limit, effect.run(command));
                     match run.await {
-                        Ok(returned) => returned.map_err(AttemptError::from),
-                        Err(interrupted) => Err(AttemptError::from(interrupted)),
+                        Ok(returned) => returned.map_err(classify),
+                        Err(interrupted) => Err(JobError::from(interrupted)),
                     }
                 }
                 Err(error) => {
                     let attempts = retries.failed_attempts().max(1);
                     let recorded =
                         self.record_failed(message, &arrival.name, attempts, error, effect).await;
-                    recorded.map_err(|fault| AttemptError::Outage(fault.into()))
+                    recorded.map_err(JobError::transient)
                 }
             };
             let error = match attempted {
@@ -235,25 +235,9 @@ impl Intake<'_> {
                 Err(error) => error,
             };
 
-            if let Some(wait) = retries.after_failure(self, &arrival, &mut pending, error) {
-                self.wait_for_retry(wait, &retries).await?;
-            }
+            retries.after_failure(self, &arrival, &mut pending, error).await?;
             self.check_fence(&arrival).await?;
         }
-    }
-
-    /// Waits until the next attempt may begin. An operator's skip ends the second part of `wait`.
-    async fn wait_for_retry(
-        &self,
-        wait: RetryWait,
-        retries: &MessageRetries,
-    ) -> Result<(), Interruption> {
-        self.sleep(wait.backoff).await?;
-        while self.host().now() < wait.not_before && !retries.is_skipped() {
-            let left = wait.not_before.saturating_sub(self.host().now());
-            self.sleep(left.min(POLL_INTERVAL)).await?;
-        }
-        Ok(())
     }
 
     /// Maps `message` to its command and its tenant. Returns `None` if the inbox ignores the message.

@@ -25,17 +25,19 @@
 //! cursor, and may repeat some messages.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use catga_broker::{BrokerMessage, PublishError, Publisher};
 use catga_core::RecordedEvent;
 
 use super::target::{OutboxTarget, Unpublishable};
 use crate::base::error_texts::ErrorWatch;
-use crate::base::race::race;
+use crate::base::job_error::JobErrorKind;
+use crate::base::race::{race, unless};
 use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
+use crate::retry::{Next, Policy, Tally, WorkClass, decide};
 use crate::subscribers::WINDOW;
-use crate::subscribers::bridges::monitor::RetriedItem;
 use crate::subscribers::cursors::cursor::{EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
@@ -304,8 +306,8 @@ impl<'o> Publishing<'o> {
 
         let work = self.work();
         let host = self.owner.host();
-        let retry_period = self.owner.commands.node.limits.retry_period;
-        let mut give_up_at = host.now().saturating_add(retry_period);
+        let policy = Policy::new(WorkClass::Bridge, None, &self.owner.commands.node.limits);
+        let mut tally = Tally::default();
         let mut retried = None;
         loop {
             let mapped = race(self.owner.stopped(), self.outbox.message_of(&work, event)).await?;
@@ -319,19 +321,21 @@ impl<'o> Publishing<'o> {
                 Err(Unpublishable::Retryable(error)) => error,
             };
 
-            // An unavailable journal or view is awaited without a limit. Any other retryable fault may concern this
-            // event alone, and must not stop the outbox for ever.
-            let is_awaited = error.hints.is_node_outage();
-            let is_overdue = host.now() >= give_up_at && !is_awaited;
-            if is_overdue || retried.as_ref().is_some_and(RetriedItem::is_skipped) {
+            let retried = retried.get_or_insert_with(|| self.outbox.monitor.begin_retries());
+            let kind = if retried.is_skipped() {
+                JobErrorKind::Permanent
+            } else {
+                JobErrorKind::Postponed(Duration::ZERO)
+            };
+            let now = host.now();
+            let (Next::Postponed(wait) | Next::Retry(wait)) =
+                decide(&policy, &mut tally, kind, error.hints, now, host.random())
+            else {
                 return Ok(PublishState::Failed(error.text));
-            }
-
-            retried.get_or_insert_with(|| self.outbox.monitor.begin_retries());
-            if is_awaited {
-                give_up_at = host.now().saturating_add(retry_period);
-            }
+            };
             self.back_off(error.text).await?;
+            let due = retried.wait_until(host, now.saturating_add(wait));
+            race(self.owner.stopped(), unless(self.owner.subscription.woken(), due)).await?;
         }
     }
 
