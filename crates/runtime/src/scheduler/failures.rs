@@ -83,7 +83,10 @@ impl Failures {
         let hints = self.hints();
         let has_begun = if policy.retry.is_some() { hints.is_of_node() } else { self.attempts > 0 };
         let is_running = has_begun && !hints.is_node_outage();
-        Tally { attempts: self.attempts, since: is_running.then(|| Duration::from_millis(self.since_ms)) }
+        Tally {
+            attempts: self.attempts,
+            since: is_running.then(|| Duration::from_millis(self.since_ms)),
+        }
     }
 
     /// Schedules the next attempt without counting a failure.

@@ -75,14 +75,16 @@ impl Run {
         // A failing withdrawal does not block the saga here, since an operator could not skip it anyway. It is repeated
         // until the call is so old that the other application may have forgotten its idempotency key.
         let is_withdrawal = remote.is_some_and(|purpose| purpose.is_withdrawal);
-        let retry = if is_withdrawal { None } else { retry_policy::policy_of(self, function, step) };
+        let retry =
+            if is_withdrawal { None } else { retry_policy::policy_of(self, function, step) };
         let mut policy = Policy::new(WorkClass::Job, retry, &self.scheduler.commands.node.limits);
         if is_withdrawal || self.has_own_time_limit(step, function) {
             policy = policy.without_period();
         }
 
         let commands = &self.scheduler.commands;
-        let next = self.saga.failures.change(step, |failures| failures.add(&policy, error, commands));
+        let next =
+            self.saga.failures.change(step, |failures| failures.add(&policy, error, commands));
         if let Next::Postponed(wait) = next {
             match remote {
                 Some(purpose) => self.postpone_remote(step, purpose, error, wait),

@@ -89,9 +89,17 @@ impl DueSend<'_> {
         let record = &self.send.record;
         let now_ms = commands.node.host.wall_ms();
         let policy = Policy::new(WorkClass::Job, record.policy().retry(), &commands.node.limits)
-            .after_pause(commands.pauses.unpaused_for(Pausable::Sends, &record.command.name, now_ms));
+            .after_pause(commands.pauses.unpaused_for(
+                Pausable::Sends,
+                &record.command.name,
+                now_ms,
+            ));
         let Some(occurrence) = occurrence else { return policy };
-        policy.after_pause(commands.pauses.unpaused_for(Pausable::Schedule, occurrence.schedule(), now_ms))
+        policy.after_pause(commands.pauses.unpaused_for(
+            Pausable::Schedule,
+            occurrence.schedule(),
+            now_ms,
+        ))
     }
 
     /// The writes that make the send a dead letter.

@@ -54,7 +54,9 @@ impl OwnershipEpoch<'_> {
                 self.retries.postpone(position, owner.host().now().saturating_add(wait));
                 return Ok(());
             }
-            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => (JobErrorKind::Transient, error),
+            DeliveryOutcome::Failed(DeliveryError::Failed(error)) => {
+                (JobErrorKind::Transient, error)
+            }
             DeliveryOutcome::Failed(
                 DeliveryError::Permanent(error) | DeliveryError::Unreadable(error),
             ) => (JobErrorKind::Permanent, error),
@@ -67,7 +69,8 @@ impl OwnershipEpoch<'_> {
         if let Next::Postponed(wait) = next {
             self.retries.last_probe = Some(position);
             tracing::debug!(subscriber = owner.subscription.name, %error, "delivery postponed");
-            self.retries.postpone(position, owner.host().now().saturating_add(wait.max(OUTAGE_WAIT)));
+            self.retries
+                .postpone(position, owner.host().now().saturating_add(wait.max(OUTAGE_WAIT)));
             return Ok(());
         }
 
@@ -76,9 +79,8 @@ impl OwnershipEpoch<'_> {
         if is_transient {
             // A *doubtful* event may have failed only because a called system is down. If that outage has already made
             // enough dead letters to alert operators, keep the event deferred even after its last attempt.
-            let stays_deferred = before.is_doubtful
-                && if_delivered.queue().withholds_dead_letters()
-                && !is_overdue;
+            let stays_deferred =
+                before.is_doubtful && if_delivered.queue().withholds_dead_letters() && !is_overdue;
             failed.attempts_left = before.attempts_left.saturating_sub(1);
             failed.is_deferred = before.is_deferred && (next != Next::DeadLetter || stays_deferred);
             failed.is_doubtful = before.is_doubtful;
@@ -113,7 +115,8 @@ fn give_up_forgotten(before: FailedEvent) -> FailedEvent {
 fn retries_of(event: &FailedEvent, owner: &Owner) -> (Policy, Tally) {
     let Owner { subscription, commands, .. } = owner;
     let now_ms = owner.host().wall_ms();
-    let unpaused_for = commands.pauses.unpaused_for(Pausable::Subscriber, subscription.name, now_ms);
+    let unpaused_for =
+        commands.pauses.unpaused_for(Pausable::Subscriber, subscription.name, now_ms);
     let mut policy = subscription.retry_policy(&commands.node).after_pause(unpaused_for);
     // The event keeps its attempts left, even if this release allows fewer.
     policy.attempts_max = policy.attempts_max.max(event.attempts_left);

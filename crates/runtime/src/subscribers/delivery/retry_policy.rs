@@ -24,17 +24,27 @@ impl Subscription {
 
     /// Decides what follows a transient error of an event that is not set aside, and updates `failed`, the number of
     /// attempts that have counted. No period runs for such an event.
-    pub(crate) fn after_failure(&self, node: &NodeContext, failed: &mut u32, hints: RetryHints) -> Next {
+    pub(crate) fn after_failure(
+        &self,
+        node: &NodeContext,
+        failed: &mut u32,
+        hints: RetryHints,
+    ) -> Next {
         let policy = self.retry_policy(node).without_period();
         let mut tally = Tally { attempts: *failed, since: None };
         let random = node.host.random();
-        let next = decide(&policy, &mut tally, JobErrorKind::Transient, hints, Duration::ZERO, random);
+        let next =
+            decide(&policy, &mut tally, JobErrorKind::Transient, hints, Duration::ZERO, random);
         *failed = tally.attempts;
         next
     }
 
     /// Turns a postponed call into a failed one if it counts, so that the event can be set aside.
-    pub(super) fn count_postponed(&self, node: &NodeContext, error: DeliveryError) -> DeliveryError {
+    pub(super) fn count_postponed(
+        &self,
+        node: &NodeContext,
+        error: DeliveryError,
+    ) -> DeliveryError {
         match error {
             DeliveryError::Postponed { mut error, wait, .. }
                 if self.retry_policy(node).counts_postponed(error.hints) =>

@@ -276,7 +276,9 @@ impl<'a> NodeSubscriber<'a> {
         match &mut next {
             Next::Postponed(wait) => *wait = self.work.failed(&error).max(*wait),
             Next::Retry(_) => _ = self.work.failed(&error),
-            Next::DeadLetter => error.text = format!("it failed {failed} times; last error: {error}"),
+            Next::DeadLetter => {
+                error.text = format!("it failed {failed} times; last error: {error}")
+            }
         }
         (next, error)
     }

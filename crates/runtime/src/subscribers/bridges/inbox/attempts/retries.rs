@@ -57,7 +57,8 @@ impl MessageRetries {
         let inbox = &intake.target.inbox;
         let host = intake.host();
         let now = host.now();
-        let unpaused_for = commands.pauses.unpaused_for(Pausable::Subscriber, inbox.name, host.wall_ms());
+        let unpaused_for =
+            commands.pauses.unpaused_for(Pausable::Subscriber, inbox.name, host.wall_ms());
         let policy = Policy::new(WorkClass::Bridge, inbox.policy.retry, &commands.node.limits)
             .after_pause(unpaused_for);
         let kind = if retried.is_skipped() { JobErrorKind::Permanent } else { error.kind };
@@ -105,7 +106,9 @@ fn kind_of(fault: &Fault) -> JobErrorKind {
         (code, _) if code == FaultCode::Expired || fault.is_retryable() => {
             JobErrorKind::Postponed(Duration::ZERO)
         }
-        (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => JobErrorKind::Permanent,
+        (_, FaultKind::Invalid | FaultKind::Denied | FaultKind::TooLarge) => {
+            JobErrorKind::Permanent
+        }
         _ if fault.is_permanent() => JobErrorKind::Permanent,
         _ => JobErrorKind::Transient,
     }
