@@ -62,8 +62,6 @@ impl PartialEq for Inner {
 pub enum FaultReason {
     /// The operating system has refused to read or write a file of the journal.
     Io,
-    /// A single node was given the data directory of a member of a cluster.
-    DataOfCluster,
     /// A guard or the node itself is at one of its limits, so the call must wait for its turn.
     Queued,
     /// The handler of another application is still running.

@@ -27,7 +27,7 @@ pub trait TableBackend: fmt::Debug + Send + Sync + 'static {
     /// [`rebuild`](TablePlace::rebuild). May block, as [`open`](Self::open).
     ///
     /// # Errors
-    /// When the database cannot be read.
+    /// When the database cannot be read, or has the table at `place` with another schema.
     fn stored<'a>(
         &'a self,
         place: &'a TablePlace,

@@ -55,8 +55,10 @@ impl Declarations {
             let mut found = self.compare_answer(entry, stored);
             if entry.kind == EntryKind::Event {
                 found.extend(self.compare_event(entry, predecessor));
-                let named = self.named.events.iter();
-                found.extend(named.filter_map(|event| missed_past(event, entry, stored)));
+                if !self.is_retired(&entry.name, &entry.category) {
+                    let named = self.named.events.iter();
+                    found.extend(named.filter_map(|event| missed_past(event, entry, stored)));
+                }
             }
             for refusal in found {
                 if !refusals.contains(&refusal) {
@@ -335,9 +337,15 @@ fn compare_rejection(
     answers: &AnswerTypes,
     stored: &StoredCatalog,
 ) -> Vec<Refusal> {
-    let has_code = answers
-        .codes
-        .map(|codes| codes.iter().any(|(code, _)| Some(*code) == entry.code.as_deref()));
+    let stored_code = entry.code.as_deref();
+    if entry.version < answers.rejection.version
+        && stored_code.is_some_and(|code| answers.rejection.retired.contains(&code))
+    {
+        return Vec::new();
+    }
+
+    let codes = answers.codes.iter().flat_map(|codes| codes.iter());
+    let is_found_by_code = codes.filter(|(code, _)| Some(*code) == stored_code).count() == 1;
     // Earlier versions of Catga have stored the `tag` of an enum in place of its variant.
     let variant = entry.variant.as_deref().filter(|variant| entry.shape.has_variant(variant));
     let mut differences = answer_differences(&answers.rejection, entry, stored);
@@ -346,9 +354,7 @@ fn compare_rejection(
         let is_stored = first.is_empty() || variant.is_none_or(|variant| variant == first);
         match difference.kind {
             // A rejection whose variant is renamed is found by its code.
-            DifferenceKind::VariantGone if first == difference.path => {
-                is_stored && has_code != Some(true)
-            }
+            DifferenceKind::VariantGone if first == difference.path => is_stored && !is_found_by_code,
             _ => is_stored,
         }
     });
@@ -374,8 +380,8 @@ fn lost_rejection(entry: &StoredEntry, answers: &AnswerTypes) -> Option<Refusal>
              would get `unreadable` from another version"
         ),
         remedy: format!(
-            "keep the version, and give the changed command another name. If those retries may fail, add \
-             `#[command(retired_error = [\"{code}\"])]`"
+            "keep this version while callers retry it, and add the changed command under another name. If those \
+             retries may fail, add `#[command(retired_error = [\"{code}\"])]`"
         ),
     })
 }
