@@ -354,7 +354,9 @@ fn compare_rejection(
         let is_stored = first.is_empty() || variant.is_none_or(|variant| variant == first);
         match difference.kind {
             // A rejection whose variant is renamed is found by its code.
-            DifferenceKind::VariantGone if first == difference.path => is_stored && !is_found_by_code,
+            DifferenceKind::VariantGone if first == difference.path => {
+                is_stored && !is_found_by_code
+            }
             _ => is_stored,
         }
     });
