@@ -7,9 +7,10 @@
 //! |---|---|---|
 //! | no record | a transaction, a schedule or a saga makes the send | waiting |
 //! | waiting | its time comes, or an operator runs it now | due |
-//! | due | the handler replies or rejects, or the command's saga begins | no record |
+//! | due | the handler replies, or the command's saga begins | no record |
 //! | due | the attempt is postponed, or fails and may be repeated | waiting |
-//! | due | the attempt fails permanently, or was the last one | dead letter |
+//! | due | the handler rejects, or the attempt fails permanently or was the last one | dead letter |
+//! | due | the same, and the program has taken that end, as with `or_else` | no record |
 //! | due | the send has expired | no record |
 //! | dead letter | an operator retries it | due |
 //! | any | a transaction makes another send with the same name | waiting, as the new send |
@@ -34,6 +35,7 @@
 //!
 //! - [`schedules`] makes a send at each time of a cron expression.
 //! - [`kept_status`] keeps the result of a send after its end, and [`state`] returns it to the program.
+//! - [`follow_up`] checks and sends the command of `or_else`.
 //! - [`concurrency`] limits how many sends with the same key run at once.
 //!
 //! What other parts of the node need from sends:
@@ -45,6 +47,7 @@
 
 mod backlog;
 pub(crate) mod concurrency;
+pub(crate) mod follow_up;
 mod for_sagas;
 mod handle;
 mod job;

@@ -69,7 +69,7 @@ pub struct DeliveryFailed {
 /// A send has ended without success.
 ///
 /// It is recorded once for each send, with the tenant, the principal and the correlation id of the sender. A send whose
-/// command is a saga has succeeded once that saga has begun.
+/// command is a saga has succeeded once that saga has begun. A failure that `or_else` takes records no event.
 ///
 /// A retry that fails again records no second event. The events are stored as JSON in the stream
 /// `catga.failure/send/COMMAND`, and are never forgotten.
@@ -122,7 +122,7 @@ pub struct SendFailed {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum SendFailure {
-    /// The handler has rejected the command. The send is gone.
+    /// The handler has rejected the command. The send is a dead letter, unless it has `ignore_rejection` or `keep_status`.
     Rejected,
     /// The last attempt has failed. The send stays until it is retried or discarded.
     DeadLetter,
@@ -183,7 +183,7 @@ impl SendFailed {
     }
 
     /// The id of the dead letter, by which [`Node::letters`](crate::Node::letters) retries or discards it. There is
-    /// such a dead letter only with [`SendFailure::DeadLetter`].
+    /// none after an expiry, or after a rejection that the program has taken.
     pub fn letter_id(&self) -> String {
         match &self.name_owner {
             Some(tenant) => format!("send:{}", owned_name(&self.name, tenant)),

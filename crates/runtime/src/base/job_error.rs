@@ -49,6 +49,8 @@ pub(crate) enum OwnError {
     SagaExists,
     /// The send was given a saga key, but its command does not start a saga.
     NoSaga,
+    /// The send was given a follow-up, but its command has become a saga.
+    FollowsSaga,
     /// The send has expired, and the application that has its handler has withdrawn it.
     Expired,
 }

@@ -20,7 +20,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Fault, panic_message};
 
 use self::entry::ReplyFromJson;
-pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, SagaHandler};
+pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler};
 pub(crate) use self::joined_handler::{JoinedError, JoinedHandler, JoinedHandlers};
 use super::stored::StoredCommand;
 use crate::base::job_error::JobError;

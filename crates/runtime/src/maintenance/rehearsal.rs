@@ -111,8 +111,15 @@ async fn check_jobs(
         rehearsal.sends += 1;
         let command = &send.record.command;
         if must_check(&command.name) {
-            let result =
-                inspect(send_inspector.as_ref(), &send.name, &mut || catalog.check_stored(command));
+            let result = inspect(send_inspector.as_ref(), &send.name, &mut || {
+                catalog.check_stored(command)?;
+                let Some(follow_up) = &send.record.or_else else { return Ok(()) };
+                sends::follow_up::check_allowed(catalog, &command.name)?;
+                if !must_check(&follow_up.name) {
+                    return Ok(());
+                }
+                catalog.check_stored(follow_up).map_err(|why| format!("its `or_else`: {why}"))
+            });
             rehearsal.add_result("send", &send.name, result);
         }
     }

@@ -99,7 +99,7 @@ impl Failures {
     }
 
     /// Stores the shortened `text` of an error together with its `hints`.
-    pub(super) fn set_last_error(&mut self, text: &str, hints: RetryHints) {
+    pub(crate) fn set_last_error(&mut self, text: &str, hints: RetryHints) {
         self.last_error = shortened(text);
         self.stored_hints = Some(Box::new(hints.into()));
     }

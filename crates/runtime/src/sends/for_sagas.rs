@@ -63,7 +63,7 @@ impl SendPort for SendRuntime {
                 return Ok(None);
             };
             let report: ReportAnswer<'a> =
-                Box::new(|is_success| Box::pin(occurrence.answered(is_success, "`sagas show`")));
+                Box::new(|is_success| Box::pin(occurrence.answered(is_success)));
             Ok(Some(report))
         })
     }

@@ -98,6 +98,9 @@ pub(crate) struct SendRecord {
     /// The session of the process that has encoded the command from its handler's own type; otherwise zero.
     #[prost(uint64, tag = "28")]
     pub(super) written_in: u64,
+    /// The [follow-up](super::follow_up): the command that is sent if this send ends badly.
+    #[prost(message, optional, boxed, tag = "29")]
+    pub(crate) or_else: Option<Box<StoredCommand>>,
 }
 
 impl SendRecord {

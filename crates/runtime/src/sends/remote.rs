@@ -7,13 +7,15 @@
 //! While the callee is down, a send is neither bound nor attempted: it waits in the scheduler's
 //! [waiting room](crate::scheduler::waiting_room).
 
+use std::time::Duration;
+
 use catga_core::saga::StepResult;
-use catga_core::{Context, Fault, FaultCode, ReceiptRecord, StreamName, payload_hash};
+use catga_core::{Context, Fault, FaultCode, FaultReason, ReceiptRecord, StreamName, payload_hash};
 
 use super::SendRecord;
 use super::policy::has_passed;
 use super::stored::StoredSend;
-use crate::base::job_error::{JobError, OwnError};
+use crate::base::job_error::{JobError, JobErrorKind, OwnError};
 use crate::calls::receipt::{Direction, Receipt};
 use crate::calls::{Calls, JobAnswer, JobCall, RemoteJob};
 use crate::command::catalog::AttemptResult;
@@ -109,8 +111,9 @@ pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool,
 
 /// Calls the callee of `job` once, with the send's `command` in the current schema.
 ///
-/// If the command is a saga, the send is done once that saga has begun, just as within one application. If the send
-/// has expired and the callee withdraws it, the error is [`OwnError::Expired`].
+/// If the command is a saga, the send is done once that saga has begun, just as within one application. But a send with
+/// a follow-up waits for the saga's end. If the send has expired and the callee withdraws it, the error is
+/// [`OwnError::Expired`].
 ///
 /// If the send `name` has had an effect at the callee, its receipt is added to the writes of its `removal`.
 pub(super) async fn attempt(
@@ -123,6 +126,78 @@ pub(super) async fn attempt(
     removal: &mut Writes,
 ) -> AttemptResult {
     let has_expired = has_passed(&calls.commands, send.expiry_at_callee()).await;
+    let call = JobCall { has_expired, ..call_of(name, send, job, command, context) };
+    let mut receipt = call.receipt.clone();
+    let answer = call.attempt(calls).await?;
+    if let JobAnswer::Recorded { result, is_external, at, saga_begun, .. } = &answer
+        && (*is_external || saga_begun.is_some() || matches!(result, StepResult::Reply(_)))
+    {
+        receipt.incarnation = at.incarnation;
+        receipt.offset = saga_begun.unwrap_or(at.offset.0);
+        let ReceiptRecord { key, value } = receipt.record(Direction::To, &job.application);
+        removal.put(key, value);
+    }
+    if has_expired && is_withdrawn(&answer) {
+        let error = JobError::permanent_because("the send has expired".to_owned());
+        return Err(error.with_own(OwnError::Expired));
+    }
+    match answer {
+        JobAnswer::Recorded { result: StepResult::Fault(fault), .. } if send.or_else.is_some() => {
+            wait_for_saga(calls, job, fault)
+        }
+        answer => Ok(result_of_send(answer, job)),
+    }
+}
+
+/// What the callee's `fault` means for a send with a follow-up. The sender cannot know whether a command of another
+/// application is a saga, and so cannot refuse that. The send asks again until the saga has ended.
+fn wait_for_saga(calls: &Calls, job: &RemoteJob, fault: Fault) -> AttemptResult {
+    if fault.code() != FaultCode::SagaRunning {
+        return Ok(StepResult::Fault(fault));
+    }
+    // The wait grows with the age of the send, since each postponement costs an effect.
+    let age = Duration::from_millis(calls.node.host.wall_ms().saturating_sub(job.since_ms));
+    let wait = (age / 10).clamp(Duration::from_secs(1), Duration::from_mins(10));
+    let fault = fault.with_reason(FaultReason::CalleeAtWork);
+    Err(JobError::new(JobErrorKind::Postponed(wait), fault.into()))
+}
+
+/// What the callee says when a send is given up.
+pub(super) enum Withdrawal {
+    /// The send has not succeeded, and the callee makes no further attempt.
+    Confirmed,
+    /// The callee has an answer, which the next attempt gets.
+    TooLate,
+    /// Nobody knows whether the send has run.
+    Unanswered,
+}
+
+/// Asks the callee never to run the send `name`.
+pub(super) async fn withdraw(
+    calls: &Calls,
+    name: &str,
+    send: &SendRecord,
+    context: &Context,
+) -> Withdrawal {
+    let Some(job) = send.job.as_deref() else { return Withdrawal::Confirmed };
+    // The callee treats it like a send that has expired: unlike a step's withdrawal, that cancels no saga.
+    let call = call_of(name, send, job, send.command.clone(), context);
+    let call = JobCall { has_expired: true, ..call };
+    match call.attempt(calls).await {
+        Ok(answer) if is_withdrawn(&answer) => Withdrawal::Confirmed,
+        Ok(JobAnswer::Expired) | Err(_) => Withdrawal::Unanswered,
+        Ok(_) => Withdrawal::TooLate,
+    }
+}
+
+/// The request for the send `name`.
+fn call_of(
+    name: &str,
+    send: &SendRecord,
+    job: &RemoteJob,
+    command: StoredCommand,
+    context: &Context,
+) -> JobCall {
     let origin = send.id.clone();
     let context = context.clone();
     let cause = send.cause_of_handler();
@@ -139,14 +214,14 @@ pub(super) async fn attempt(
         recorded_at: if is_later_in_series { None } else { send.sent_at },
         ..CauseOfJob::default()
     };
-    let mut receipt = Receipt {
+    let receipt = Receipt {
         name: name.to_owned(),
         command: job.command.clone(),
         origin: payload_hash(origin.as_bytes()),
         ..Receipt::default()
     };
-    let call = JobCall {
-        receipt: receipt.clone(),
+    JobCall {
+        receipt,
         cause: Some(cause),
         job: job.clone(),
         origin,
@@ -156,22 +231,8 @@ pub(super) async fn attempt(
         waits_for_saga: false,
         saga_key: send.key.clone(),
         time_limit: send.policy().attempt_timeout(),
-        has_expired,
-    };
-    let answer = call.attempt(calls).await?;
-    if let JobAnswer::Recorded { result, is_external, at, saga_begun, .. } = &answer
-        && (*is_external || saga_begun.is_some() || matches!(result, StepResult::Reply(_)))
-    {
-        receipt.incarnation = at.incarnation;
-        receipt.offset = saga_begun.unwrap_or(at.offset.0);
-        let ReceiptRecord { key, value } = receipt.record(Direction::To, &job.application);
-        removal.put(key, value);
+        has_expired: false,
     }
-    if has_expired && is_withdrawn(&answer) {
-        let error = JobError::permanent_because("the send has expired".to_owned());
-        return Err(error.with_own(OwnError::Expired));
-    }
-    Ok(result_of_send(answer, job))
 }
 
 /// True if the callee has recorded that it makes no further attempt. It answers `step-timed-out` if a handler without a
@@ -186,7 +247,7 @@ fn is_withdrawn(answer: &JobAnswer) -> bool {
     }
 }
 
-/// What the callee's `answer` means for the send. A fault makes the send a dead letter.
+/// What the callee's `answer` means for the send. A fault is its last failure.
 fn result_of_send(answer: JobAnswer, job: &RemoteJob) -> StepResult {
     let fault = match answer {
         // In this arm and the next, the command is a saga that has begun. The send is then done, even if the saga has

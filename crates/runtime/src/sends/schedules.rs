@@ -37,7 +37,7 @@ pub(crate) use self::occurrence::Occurrence;
 pub(crate) use self::record::{PREFIX, ScheduleRecord, key};
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
-use super::SendRuntime;
+use super::{SendRuntime, follow_up};
 use crate::StartFault;
 use crate::command::catalog::Catalog;
 
@@ -49,6 +49,14 @@ const NAME_BYTES_MAX: usize = 128;
 
 /// The program's function that makes the command for the time of an occurrence.
 type MakeCommand = Box<dyn Fn(Timestamp) -> Result<EncodedCommand, Fault> + Send + Sync>;
+
+/// The command that follows an occurrence which has ended badly.
+struct FollowUp {
+    command: &'static str,
+    /// The name of the command's Rust type, and its version.
+    command_type: (&'static str, u32),
+    make: MakeCommand,
+}
 
 /// Runs the task of a schedule.
 ///
@@ -78,6 +86,7 @@ pub struct Schedule {
     missed: Missed,
     /// The retries and the timeout of each occurrence.
     policy: SendPolicy,
+    or_else: Option<FollowUp>,
     tenant: Option<String>,
     /// The name of the command.
     command: &'static str,
@@ -94,6 +103,7 @@ pub(crate) struct CheckedSchedule {
     missed: Missed,
     /// The retries and the timeout of each occurrence.
     policy: SendPolicy,
+    or_else: Option<FollowUp>,
     tenant: Option<String>,
     /// The name of the command.
     pub(crate) command: &'static str,
@@ -123,6 +133,7 @@ impl Schedule {
             cron: Cron::parse(cron),
             missed: Missed::default(),
             policy: SendPolicy::default(),
+            or_else: None,
             tenant: None,
             command: C::NAME,
             command_type: (type_name::<C>(), C::VERSION),
@@ -158,6 +169,28 @@ impl Schedule {
         self
     }
 
+    /// Gives each occurrence this [`or_else`](catga_core::SendOptions::or_else). `command` gets the time of the
+    /// occurrence.
+    #[must_use]
+    pub fn or_else<C: Command>(
+        mut self,
+        command: impl Fn(Timestamp) -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.or_else = Some(FollowUp {
+            command: C::NAME,
+            command_type: (type_name::<C>(), C::VERSION),
+            make: Box::new(move |at| EncodedCommand::of(&command(at))),
+        });
+        self
+    }
+
+    /// Lets a rejected occurrence end [without a dead letter](catga_core::SendOptions::ignore_rejection).
+    #[must_use]
+    pub fn ignore_rejection(mut self) -> Self {
+        self.policy.ignores_rejection = true;
+        self
+    }
+
     /// Validates the schedule at the start of a node. `others` are the schedules that were validated before.
     pub(crate) fn check(
         self,
@@ -165,7 +198,7 @@ impl Schedule {
         has_tenants: bool,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self { name, text, cron, missed, policy, tenant, command, command_type, make, run } =
+        let Self { name, text, cron, missed, policy, or_else, tenant, command, command_type, make, run } =
             self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
@@ -180,6 +213,12 @@ impl Schedule {
         let entry = catalog.get(command).map_err(invalid)?;
         entry.check_sender(command, rust_name, version).map_err(invalid)?;
         policy.check().map_err(invalid)?;
+        if let Some(or_else) = &or_else {
+            follow_up::check_allowed(catalog, command).map_err(invalid)?;
+            let (rust_name, version) = or_else.command_type;
+            let entry = catalog.get(or_else.command).map_err(invalid)?;
+            entry.check_sender(or_else.command, rust_name, version).map_err(invalid)?;
+        }
         if let Some(tenant) = &tenant {
             check_tenant_name(tenant).map_err(invalid)?;
             if !has_tenants {
@@ -189,7 +228,7 @@ impl Schedule {
             }
         }
         let cron = cron.map_err(invalid)?;
-        Ok(CheckedSchedule { name, cron, missed, policy, tenant, command, make, run })
+        Ok(CheckedSchedule { name, cron, missed, policy, or_else, tenant, command, make, run })
     }
 }
 

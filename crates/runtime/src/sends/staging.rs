@@ -10,7 +10,7 @@ use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timestamp};
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
-use super::{SendRecord, key};
+use super::{SendRecord, follow_up, key};
 use crate::calls::request::check_names_of_job;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -44,7 +44,7 @@ pub(crate) fn stage(
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency, policy, tenant, .. } => {
+            StagedSend::Send { command, due, name, key, concurrency, policy, or_else, tenant } => {
                 commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;
@@ -57,6 +57,10 @@ pub(crate) fn stage(
                     record.context.tenant.clone_from(tenant);
                 }
                 record.key.clone_from(key);
+                if let Some(or_else) = or_else {
+                    record.or_else =
+                        Some(follow_up::stored(commands, command, or_else, sender.context)?);
+                }
                 record.limit = concurrency.as_ref().map(|(key, most)| Limit::new(key, *most));
 
                 let cause = cause_of_send(sender, name.as_deref());

@@ -60,7 +60,8 @@ pub(super) fn failures_key(name: &str) -> StreamName {
 impl SendRecord {
     /// True if the send's retries store their failures separately.
     pub(super) fn is_large(&self) -> bool {
-        self.command.payload.len() > REWRITTEN_BYTES_MAX
+        let follow_up_bytes = self.or_else.as_ref().map_or(0, |follow_up| follow_up.payload.len());
+        self.command.payload.len() + follow_up_bytes > REWRITTEN_BYTES_MAX
     }
 }
 

@@ -5,14 +5,16 @@
 //! or removed, the pointer is *stale*, and the worker only deletes it.
 //!
 //! - [`due_send`] makes the attempt, and records its success.
-//! - [`failure`] records a failure: the send is retried, or becomes a dead letter. It also drops an expired send.
-//! - [`ending`] adds what the program wants to know about the end: the kept status, and the event `SendFailed`.
+//! - [`failure`] records a failure: the send is retried, or given up.
+//! - [`giving_up`] ends a send after its last failure, and drops an expired send.
+//! - [`ending`] decides what remains after each end: nothing, a follow-up or a dead letter.
 //! - [`handler`] calls the command's handler, whichever kind it is.
 //! - [`report`] passes the result to the log, the metrics and the supervisor.
 
 mod due_send;
 mod ending;
 mod failure;
+mod giving_up;
 mod handler;
 mod report;
 

@@ -9,6 +9,7 @@ use catga_core::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 use catga_host::BoxFuture;
 
 use super::AttemptResult;
+use crate::base::job_error::JobError;
 use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::CommandSchemas;
 use crate::command::sends::CurrentJob;
@@ -17,7 +18,24 @@ use crate::command::views::Views;
 /// Runs a handler that takes no `Tx`, once. The arguments are the encoded command, its context, the offset that the
 /// views of the service must reach first, and the job that runs the command.
 type RunPlain =
-    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, AttemptResult> + Send + Sync;
+    dyn Fn(Bytes, Context, Offset, CurrentJob) -> BoxFuture<'static, PlainAttempt> + Send + Sync;
+
+/// The result of one attempt by a handler that takes no `Tx`.
+pub(crate) enum PlainAttempt {
+    Ended(AttemptResult),
+    /// The handler has done its work, but its reply cannot be encoded, for this reason.
+    UnreadableReply(JobError),
+}
+
+impl PlainAttempt {
+    /// The result for the step of a saga, which cannot go on without the reply.
+    pub(crate) fn for_step(self) -> AttemptResult {
+        match self {
+            Self::Ended(result) => result,
+            Self::UnreadableReply(error) => Err(error),
+        }
+    }
+}
 
 /// Creates the `Driver`, which runs a saga's function, from the encoded command that starts the saga.
 pub(super) type StartSaga = dyn Fn(Bytes, SagaInfo) -> Driver + Send + Sync;

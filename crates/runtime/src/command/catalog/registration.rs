@@ -17,7 +17,7 @@ use catga_core::{
 
 use super::Catalog;
 use super::entry::{
-    CatalogEntry, Handler, ImportedHandler, SagaHandler, ShardOfPayload, ShardedHandler, StartSaga,
+    CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler, ShardOfPayload, ShardedHandler, StartSaga,
 };
 use crate::base::job_error::JobError;
 use crate::base::stored_texts::QUOTE;
@@ -40,7 +40,10 @@ impl Catalog {
             let views = views.clone();
             Box::pin(async move {
                 views.reach(offset).await;
-                let message = decode::<M>(&payload).map_err(JobError::permanent_because)?;
+                let message = match decode::<M>(&payload) {
+                    Ok(message) => message,
+                    Err(why) => return PlainAttempt::Ended(Err(JobError::permanent_because(why))),
+                };
 
                 let current = CurrentCall::of(&context);
                 let envelope = Envelope { context, ..Envelope::default() };
@@ -57,9 +60,17 @@ impl Catalog {
                 // The calls that the handler makes inherit the command's context, and the job's cause (the event or
                 // command that has led to the job).
                 let answer = job.handle().scope(answer);
-                let attempt =
-                    StepResult::attempt_with_fault::<M::Format, _, _>(current.scope(answer));
-                attempt.await.map_err(JobError::from)
+                let mut has_replied = false;
+                let answer = async {
+                    let answer = current.scope(answer).await;
+                    has_replied = answer.is_ok();
+                    answer
+                };
+                let attempt = StepResult::attempt_with_fault::<M::Format, _, _>(answer).await;
+                match attempt.map_err(JobError::from) {
+                    Err(error) if has_replied => PlainAttempt::UnreadableReply(error),
+                    result => PlainAttempt::Ended(result),
+                }
             })
         })));
     }

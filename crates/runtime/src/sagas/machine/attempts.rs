@@ -13,6 +13,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
+
 use super::TxCommand;
 use super::injection::injected_attempt;
 use super::open_steps::awaited_in;
@@ -20,7 +22,7 @@ use super::run::Run;
 use super::step_attempt::{StepAttempt, lagging_views};
 use crate::base::job_error::JobError;
 use crate::base::supervisor::Work;
-use crate::command::catalog::{AttemptResult, Handler};
+use crate::command::catalog::{AttemptResult, Handler, PlainAttempt};
 use crate::command::sends::CurrentJob;
 use crate::sagas::replay::function::{Function, OpenRequest};
 use crate::scheduler::time::Time;
@@ -125,12 +127,12 @@ impl Attempts {
                 // The hook of a test has replaced the attempt.
                 _ if injected.is_some() => injected,
                 Some(command) => match scheduler.catalog.handler(&command.name) {
-                    Some(Handler::Plain(handle)) => Some(handle(
-                        command.payload,
-                        run.context_of_attempt(step),
-                        journal.applied().get(),
-                        CurrentJob::of_handler(journal, run.saga.cause_of_step(step)),
-                    )),
+                    Some(Handler::Plain(handle)) => {
+                        let context = run.context_of_attempt(step);
+                        let job = CurrentJob::of_handler(journal, run.saga.cause_of_step(step));
+                        let attempt = handle(command.payload, context, journal.applied().get(), job);
+                        Some(attempt.map(PlainAttempt::for_step).boxed())
+                    }
                     _ => {
                         tx_command.get_or_insert(TxCommand { step, command });
                         continue;

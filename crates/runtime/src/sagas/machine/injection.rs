@@ -51,7 +51,7 @@ pub(super) fn injected_attempt(
                 let context = history.began.context.to_context();
                 let attempt =
                     handle(command.payload.clone(), context, journal.applied().get(), job);
-                Some(Box::pin(attempt.err_into()))
+                Some(Box::pin(async move { attempt.await.for_step().map_err(Into::into) }))
             }
             // A command with a `Tx` commits together with its saga, so it cannot run on its own.
             _ => None,

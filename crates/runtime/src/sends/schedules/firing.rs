@@ -20,7 +20,7 @@ use catga_core::{Fault, Timestamp, panic_message};
 use catga_host::BoxFuture;
 
 use super::cron::Cron;
-use super::{CheckedSchedule, ScheduleRecord, key};
+use super::{CheckedSchedule, MakeCommand, ScheduleRecord, key};
 use crate::base::error_texts::shortened;
 use crate::base::race::unless;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
@@ -211,8 +211,8 @@ impl CheckedSchedule {
             return Ok(());
         };
 
-        match self.command_at(at, commands) {
-            Ok(command) => {
+        match self.commands_at(at, commands) {
+            Ok((command, or_else)) => {
                 // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
                 // from a regular one at the same time.
                 let mark = if extra.is_some() { "/extra" } else { "" };
@@ -220,6 +220,7 @@ impl CheckedSchedule {
                 let mut send =
                     SendRecord::new(commands, &origin, command, StoredContext::default());
                 send.context.tenant.clone_from(&self.tenant);
+                send.or_else = or_else.map(Box::new);
                 send.policy = StoredPolicy::of(&self.policy, now.wall);
                 record.last_ms = Some(at.as_millis());
                 record.send = send.id.clone();
@@ -241,13 +242,24 @@ impl CheckedSchedule {
         Ok(())
     }
 
-    /// Calls the program's function that makes the command for the occurrence `at`, and checks the result.
-    fn command_at(&self, at: Timestamp, commands: &Commands) -> Result<StoredCommand, Fault> {
-        let made = catch_unwind(AssertUnwindSafe(|| (self.make)(at))).map_err(|panic| {
-            Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
-        });
-        // The outer error is a panic. The inner one says that the command cannot be encoded.
-        let command = made??;
-        to_stored(commands, &command).map_err(Fault::internal)
+    /// The command of the occurrence `at`, and its follow-up.
+    fn commands_at(
+        &self,
+        at: Timestamp,
+        commands: &Commands,
+    ) -> Result<(StoredCommand, Option<StoredCommand>), Fault> {
+        let command = command_at(&self.make, at, commands)?;
+        let or_else = self.or_else.as_ref().map(|or_else| command_at(&or_else.make, at, commands));
+        Ok((command, or_else.transpose()?))
     }
+}
+
+/// Calls the program's function that makes a command for the occurrence `at`, and checks the result.
+fn command_at(make: &MakeCommand, at: Timestamp, commands: &Commands) -> Result<StoredCommand, Fault> {
+    let made = catch_unwind(AssertUnwindSafe(|| make(at))).map_err(|panic| {
+        Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
+    });
+    // The outer error is a panic. The inner one says that the command cannot be encoded.
+    let command = made??;
+    to_stored(commands, &command).map_err(Fault::internal)
 }

@@ -2,7 +2,7 @@
 //! cron expression.
 //!
 //! This serves two purposes. A pause of a schedule also holds back the send of its last occurrence. And an occurrence
-//! that does not succeed raises a finding about its schedule, since no caller gets its answer.
+//! whose saga does not succeed raises a finding about its schedule, since no caller gets its answer.
 
 use catga_core::Fault;
 
@@ -71,16 +71,15 @@ impl<'a> Occurrence<'a> {
         &self.schedule.name
     }
 
-    /// Records whether the occurrence has succeeded. A failure raises the finding `schedule-rejected`, and a success
+    /// Records whether the occurrence's saga has succeeded. A failure raises the finding `schedule-rejected`, and a success
     /// clears it.
     ///
-    /// The finding does not quote the error, which may have personal data. It names the `place` where an operator can
-    /// read the error, such as the log.
-    pub(crate) async fn answered(self, is_success: bool, place: &str) {
+    /// The finding does not quote the error, which may have personal data.
+    pub(crate) async fn answered(self, is_success: bool) {
         let CheckedSchedule { name: schedule, command, .. } = self.schedule;
         let id = &self.id;
         let rejected = (!is_success).then(|| format!(
-            "the last occurrence of schedule {schedule} has not succeeded: see {place} for `{command}` {id}"
+            "the last occurrence of schedule {schedule} has not succeeded: see `sagas show` for `{command}` {id}"
         ));
         let work = self.scheduler.node.supervisor.work(WorkKind::Schedule, schedule);
         self.scheduler.retrying(&work, || self.record_rejection(rejected.as_ref())).await;

@@ -36,7 +36,7 @@ pub(crate) struct ScheduleRecord {
     /// The name of the command of the last send.
     #[prost(string, tag = "6")]
     pub(super) command: String,
-    /// The message of the finding `schedule-rejected`. It is set if the last occurrence that ran did not succeed.
+    /// The message of the finding `schedule-rejected`. It is set if the saga of the last occurrence did not succeed.
     #[prost(string, optional, tag = "7")]
     pub(super) rejected: Option<String>,
     /// The message of the finding `schedule-skipped`. It is set if the last occurrence was skipped because its command

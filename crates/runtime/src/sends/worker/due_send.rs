@@ -2,8 +2,8 @@
 //!
 //! | the attempt | the effect |
 //! |---|---|
-//! | gets a reply or a rejection, or begins a saga | removes the send |
-//! | [fails](super::failure) | makes the send due later, or a dead letter |
+//! | gets a reply or a rejection, or begins a saga | [ends](super::ending) the send |
+//! | [fails](super::failure) | makes the send due later, or ends it |
 //!
 //! Each of these effects has the condition that the send's record is unchanged. So the result of an attempt never
 //! overwrites a send that has replaced this one meanwhile.
@@ -13,6 +13,7 @@ use std::pin::pin;
 use catga_core::{Context, Fault, Offset};
 use catga_engine::IdempotencyKey;
 
+use super::ending::{Ended, Fate};
 use super::handler::Handled;
 use super::report::{AttemptReport, streak_subjects};
 use crate::base::job_error::{JobError, OwnError};
@@ -61,8 +62,8 @@ impl DueSend<'_> {
             Occurrence::find(self.sends, &self.send.record.command.name, self.name).await?;
         let texts = &scheduler.node.error_texts;
         let watch = texts.watch();
-        let rejection = match self.attempt().await {
-            Ok(rejection) => rejection,
+        let ended = match self.attempt().await {
+            Ok(ended) => ended,
             Err(error) if error.own == Some(OwnError::Expired) => {
                 return Box::pin(self.drop_expired()).await;
             }
@@ -72,25 +73,22 @@ impl DueSend<'_> {
             }
         };
 
-        commands.sends.add(-1);
-        let report = AttemptReport::new(self.sends, self.name, &self.send.record, &self.context);
-        report.count_success(rejection.as_deref());
-        // Report the result to the schedule, unless the command is a saga. A saga has only begun at this point, and
-        // reports to the schedule when it ends.
+        if ended.fate != Fate::DeadLetter {
+            commands.sends.add(-1);
+        }
+        AttemptReport::new(self.sends, self.name, &self.send.record, &self.context).answered(&ended);
+        // Only a saga reports a failure to its schedule. An earlier release may have left such a report for any command.
         if let Some(occurrence) = occurrence
             && !scheduler.catalog.is_saga(&self.send.record.command.name)
         {
-            let is_success = rejection.is_none();
-            Box::pin(occurrence.answered(is_success, "the log")).await;
-        }
-        if let Some(rejection) = rejection {
-            report.log_rejection(&rejection);
+            let is_success = true;
+            Box::pin(occurrence.answered(is_success)).await;
         }
         Ok(())
     }
 
-    /// Runs the command under the supervisor, and removes the send. Returns the handler's rejection, if there is one.
-    async fn attempt(&self) -> Result<Option<String>, JobError> {
+    /// Runs the command under the supervisor, and ends the send if the handler answers.
+    async fn attempt(&self) -> Result<Ended, JobError> {
         let scheduler = self.scheduler;
         let record = &self.send.record;
         let time_limit = if scheduler.catalog.is_plain(&record.command.name) {
@@ -112,7 +110,7 @@ impl DueSend<'_> {
             }
         };
         // The outer error is an interruption, such as a timeout. The inner one comes from the handler.
-        let Handled { rejection, uncommitted, ending, saga_key } =
+        let Handled { ended, uncommitted, ending, saga_key } =
             attempted.map_err(|why| self.interruption_error(why))??;
 
         // The handler has answered, so reset the supervisor's counts of failures in a row. Do that before the commit,
@@ -127,7 +125,7 @@ impl DueSend<'_> {
             let committed = scheduler.retrying(self.work, commit).await.flatten();
             committed.ok_or_else(|| JobError::transient(changed_meanwhile()))?;
         }
-        Ok(rejection)
+        Ok(ended)
     }
 
     /// The error of an attempt that has not returned. A timeout names the send's own option, if that is the limit.

@@ -16,14 +16,15 @@ use catga_engine::IdempotencyKey;
 use parking_lot::Mutex;
 
 use super::due_send::DueSend;
-use super::ending::WANTED_AGE_MAX;
+use super::ending::{End, Ended, WANTED_AGE_MAX};
+use crate::base::error_texts::ErrorWatch;
 use crate::base::job_error::{JobError, JobErrorKind, OwnError};
-use crate::command::catalog::{AttemptResult, CatalogEntry, Handler};
+use crate::command::catalog::{Handler, PlainAttempt};
 use crate::command::commit::{JoinedJob, Writes};
-use crate::command::sends::{CurrentJob, report_forbidden};
+use crate::command::sends::CurrentJob;
 use crate::command::stored::{StoredCommand, StoredContext};
-use crate::sends::remote;
 use crate::sends::saga_start::begin_by_send;
+use crate::sends::{follow_up, remote};
 
 /// The error if a send has no saga key, and a saga with the send's id as its key exists already.
 const SAGA_EXISTS: &str = "an earlier send has begun its saga, as when an inbox runs a message again after \
@@ -35,8 +36,7 @@ const NO_SAGA: &str = "it has a key, and its command is no saga of this applicat
 
 /// The result of a handler that has answered a send.
 pub(super) struct Handled {
-    /// The text of the rejection, if the handler has rejected the command.
-    pub(super) rejection: Option<String>,
+    pub(super) ended: Ended,
     /// The writes that remove the send and must still be committed; `None` if they were committed with the handler's
     /// own effect.
     pub(super) uncommitted: Option<Writes>,
@@ -64,43 +64,39 @@ impl DueSend<'_> {
         if record.key.is_some() && !matches!(entry.handler, Handler::Saga(_)) {
             return Err(JobError::permanent_because(NO_SAGA.to_owned()).with_own(OwnError::NoSaga));
         }
+        if record.or_else.is_some() && record.job.is_none() {
+            follow_up::check_allowed(&scheduler.catalog, &command.name).map_err(follows_saga)?;
+        }
 
-        let uncommitted;
+        let watch = scheduler.node.error_texts.watch();
+        let mut writes;
         let mut saga_key = None;
+        // `None` is a reply that cannot be encoded. The handler has done its work, so the send must not run again.
         let answer = match (&record.job, &entry.handler) {
             (Some(job), _) => {
                 let command =
                     StoredCommand { schema: entry.schemas.version, payload, ..command.clone() };
                 let calls = &self.sends.calls;
-                let mut writes = removal.clone();
-                let answer = Box::pin(remote::attempt(
-                    calls,
-                    self.name,
-                    record,
-                    job,
-                    command,
-                    context,
-                    &mut writes,
-                ))
-                .await;
-                uncommitted = Some(writes);
-                answer
+                writes = removal.clone();
+                let attempt =
+                    remote::attempt(calls, self.name, record, job, command, context, &mut writes);
+                Some(Box::pin(attempt).await?)
             }
             (None, Handler::Imported(_)) => unreachable!("the send has recorded its job"),
-            (None, Handler::Durable) => {
-                uncommitted = None;
-                self.call_with_tx(&payload, entry.schemas.version).await
-            }
+            (None, Handler::Durable) => return self.call_with_tx(&payload, watch).await,
             (None, Handler::Plain(run)) => {
                 let applied = commands.node.journal.applied().get();
                 let job =
                     CurrentJob::of_handler(&*commands.node.journal, record.cause_of_handler());
-                let answer = run(payload, context.clone(), applied, job).await;
-                uncommitted = Some(removal.clone());
-                answer
+                let attempt = run(payload, context.clone(), applied, job).await;
+                writes = removal.clone();
+                match attempt {
+                    PlainAttempt::Ended(result) => Some(result?),
+                    PlainAttempt::UnreadableReply(_) => None,
+                }
             }
             (None, Handler::Saga(_)) => {
-                let mut writes = removal.clone();
+                writes = removal.clone();
                 let begin = begin_by_send(commands, record, &entry.schemas, &payload);
                 match Box::pin(begin).await.map_err(error_of_saga_start)? {
                     Some(start) => {
@@ -109,33 +105,32 @@ impl DueSend<'_> {
                     }
                     None => self.accept_existing_saga()?,
                 }
-                uncommitted = Some(writes);
-                Ok(StepResult::Reply(Bytes::new()))
+                Some(StepResult::Reply(Bytes::new()))
             }
         };
 
-        let answer = final_answer(answer)?;
-        let rejection = self.rejection_in(answer.as_ref(), entry);
-        let mut ending = Writes::default();
-        if uncommitted.is_some() {
-            let records_failure = rejection.is_some()
-                && self.records_failure(Duration::ZERO).await.map_err(JobError::transient)?;
-            ending = self.ending_by_answer(answer.as_ref(), entry.schemas.version, records_failure);
+        if let Some(StepResult::Fault(fault)) = answer {
+            return Err(JobError::new(JobErrorKind::Permanent, fault.into()));
         }
-        Ok(Handled { rejection, uncommitted, ending, saga_key })
+        let records_failure = matches!(answer, Some(StepResult::Rejection(_)))
+            && self.records_failure(Duration::ZERO).await.map_err(JobError::transient)?;
+        let (ending, ended) = self.ending(End::by_answer(answer.as_ref(), watch), records_failure);
+        Ok(Handled { ended, uncommitted: Some(writes), ending, saga_key })
     }
 
     /// Runs a handler that takes a `Tx`. Its own effect removes the send, and has the [ending](super::ending).
-    async fn call_with_tx(&self, payload: &Bytes, version: u32) -> AttemptResult {
+    async fn call_with_tx(&self, payload: &Bytes, watch: ErrorWatch) -> Result<Handled, JobError> {
         let record = &self.send.record;
         let records_failure =
             self.records_failure(WANTED_AGE_MAX).await.map_err(JobError::transient)?;
         // After a conflict the handler runs again, and only its last answer counts.
-        let last_answer = Mutex::new(StepResult::Reply(Bytes::new()));
+        let last_ended = Mutex::new(Ended::default());
         let writes_for = |answer: StepResult| {
+            let (ending, ended) =
+                self.ending(End::by_answer(Some(&answer), watch), records_failure);
+            *last_ended.lock() = ended;
             let mut writes = self.removal.clone();
-            writes.append(self.ending_by_answer(Some(&answer), version, records_failure));
-            *last_answer.lock() = answer;
+            writes.append(ending);
             Ok(writes)
         };
 
@@ -143,8 +138,13 @@ impl DueSend<'_> {
         let joined = JoinedJob { origin: &record.id, cause: Some(&cause), writes: &writes_for };
         let handler = &self.scheduler.joined_handlers[record.command.name.as_str()];
         match handler.try_joined(payload, &self.context, &joined, None).await {
-            Ok(_) => Ok(last_answer.lock().clone()),
-            Err(Failure::Fault(fault)) if fault.is_permanent() => Ok(StepResult::Fault(fault)),
+            Ok(_) => {
+                let ended = std::mem::take(&mut *last_ended.lock());
+                Ok(Handled { ended, uncommitted: None, ending: Writes::default(), saga_key: None })
+            }
+            Err(Failure::Fault(fault)) if fault.is_permanent() => {
+                Err(JobError::new(JobErrorKind::Permanent, fault.into()))
+            }
             Err(error) => Err(JobError::transient(error)),
         }
     }
@@ -180,28 +180,13 @@ impl DueSend<'_> {
             "a send has joined the earlier saga of its key, and begins no other"
         );
     }
-
-    /// The text of the rejection in the handler's `answer`, or `None` for a reply.
-    fn rejection_in(&self, answer: Option<&StepResult>, entry: &CatalogEntry) -> Option<String> {
-        let Some(StepResult::Rejection(error)) = answer else { return None };
-        if (entry.is_forbidden)(error) {
-            report_forbidden(&self.scheduler.node, &self.send.record.command.name);
-        }
-        Some((entry.rejection)(error))
-    }
 }
 
-/// The reply or the rejection that ends a send; `None` if the handler has answered, but its answer cannot be encoded.
-/// Fails if the attempt has failed.
-fn final_answer(attempted: AttemptResult) -> Result<Option<StepResult>, JobError> {
-    match attempted {
-        Ok(StepResult::Fault(fault)) => Err(JobError::new(JobErrorKind::Permanent, fault.into())),
-        Ok(answer) => Ok(Some(answer)),
-        Err(error) if error.own == Some(OwnError::Expired) => Err(error),
-        // A permanent `Err` here means that the handler has done its work, so the send must not run again.
-        Err(JobError { kind: JobErrorKind::Permanent, .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+/// The error if a send has a follow-up, and a later release has made its command a saga.
+#[cold]
+fn follows_saga(mut why: String) -> JobError {
+    why.push_str("; retry this send to begin the saga without its `or_else`, or discard it");
+    JobError::permanent_because(why).with_own(OwnError::FollowsSaga)
 }
 
 /// Decides whether a `fault` from beginning the send's saga is permanent or transient.

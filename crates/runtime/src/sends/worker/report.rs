@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use catga_core::Context;
 
+use super::ending::{Ended, Fate};
 use crate::base::supervisor::{Setback, Subject};
 use crate::scheduler::failures::Failures;
 use crate::sends::{SendRecord, SendRuntime};
@@ -46,21 +47,14 @@ impl<'a> AttemptReport<'a> {
         );
     }
 
-    /// Counts an attempt that has ended the send, with a reply or with a `rejection`.
-    pub(super) fn count_success(&self, rejection: Option<&str>) {
-        let outcome = if rejection.is_some() { "rejected" } else { "done" };
-        self.sends.metrics.count_attempt(outcome);
-    }
-
-    /// Logs the `rejection` of the handler, since no caller receives it.
-    pub(super) fn log_rejection(&self, rejection: &str) {
-        tracing::info!(
-            send = self.name,
-            command = self.command,
-            rejection,
-            correlation_id = self.context.correlation.as_deref(),
-            "the handler rejected a send"
-        );
+    /// Reports an attempt that has ended the send with a reply or a rejection.
+    pub(super) fn answered(&self, ended: &Ended) {
+        let Some(error) = ended.rejection.as_deref() else {
+            self.sends.metrics.count_attempt("done");
+            return;
+        };
+        self.sends.metrics.count_attempt("rejected");
+        self.log_fate(ended.fate, None, error);
     }
 
     /// Reports an attempt that was postponed by `wait`.
@@ -70,48 +64,61 @@ impl<'a> AttemptReport<'a> {
         self.sends.metrics.count_attempt("postponed");
     }
 
-    /// Reports an attempt that has failed with `error`. If `is_retried` is false, the send was given up.
+    /// Reports an attempt that has failed with `error`, and is repeated.
     ///
     /// `is_recorded` is false if the send was gone or replaced before the failure could be recorded. The failure then
     /// counts only in the streaks.
-    pub(super) fn failed(
-        &self,
-        failures: &Failures,
-        error: &str,
-        is_retried: bool,
-        is_recorded: bool,
-    ) {
-        let mut setback = failures.setback(Duration::ZERO, is_recorded);
-        // If the send has become a dead letter, the streak adds no finding: the dead letter has its own.
-        setback.is_reported |= is_recorded && !is_retried;
-        self.extend_streaks(setback);
+    pub(super) fn failed(&self, failures: &Failures, error: &str, is_recorded: bool) {
+        self.extend_streaks(failures.setback(Duration::ZERO, is_recorded));
         if !is_recorded {
             return;
         }
-
         self.sends.metrics.count_attempt("failed");
+        tracing::warn!(
+            send = self.name,
+            command = self.command,
+            attempts = failures.attempts,
+            error,
+            correlation_id = self.context.correlation.as_deref(),
+            "a send failed; trying again"
+        );
+    }
+
+    /// Reports the last attempt, which has failed with `error`. `fate` is `None` if that could not be recorded.
+    pub(super) fn gave_up(&self, failures: &Failures, error: &str, fate: Option<Fate>) {
+        let mut setback = failures.setback(Duration::ZERO, fate == Some(Fate::DeadLetter));
+        // A dead letter has a finding of its own. With follow-ups, only the streak shows that all sends fail.
+        setback.is_reported |= fate == Some(Fate::DeadLetter);
+        self.extend_streaks(setback);
+        if let Some(fate) = fate {
+            self.sends.metrics.count_attempt("failed");
+            self.log_fate(fate, Some(failures.attempts), error);
+        }
+    }
+
+    /// Logs what remains of a send that has ended with `error`.
+    fn log_fate(&self, fate: Fate, attempts: Option<u32>, error: &str) {
         let send = self.name;
         let command = self.command.as_str();
-        let attempts = failures.attempts;
         let correlation_id = self.context.correlation.as_deref();
-        if is_retried {
-            tracing::warn!(
+        match fate {
+            Fate::Gone => {}
+            Fate::FollowedUp => tracing::info!(
                 send,
                 command,
                 attempts,
                 error,
                 correlation_id,
-                "a send failed; trying again"
-            );
-        } else {
-            tracing::error!(
+                "a send gave up: its `or_else` follows"
+            ),
+            Fate::DeadLetter => tracing::error!(
                 send,
                 command,
                 attempts,
                 error,
                 correlation_id,
                 "a send gave up: it is a dead letter"
-            );
+            ),
         }
     }
 
