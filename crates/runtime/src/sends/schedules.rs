@@ -198,8 +198,19 @@ impl Schedule {
         has_tenants: bool,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self { name, text, cron, missed, policy, or_else, tenant, command, command_type, make, run } =
-            self;
+        let Self {
+            name,
+            text,
+            cron,
+            missed,
+            policy,
+            or_else,
+            tenant,
+            command,
+            command_type,
+            make,
+            run,
+        } = self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
         if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {

@@ -17,7 +17,8 @@ use catga_core::{
 
 use super::Catalog;
 use super::entry::{
-    CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler, ShardOfPayload, ShardedHandler, StartSaga,
+    CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler, ShardOfPayload,
+    ShardedHandler, StartSaga,
 };
 use crate::base::job_error::JobError;
 use crate::base::stored_texts::QUOTE;

@@ -130,7 +130,8 @@ impl Attempts {
                     Some(Handler::Plain(handle)) => {
                         let context = run.context_of_attempt(step);
                         let job = CurrentJob::of_handler(journal, run.saga.cause_of_step(step));
-                        let attempt = handle(command.payload, context, journal.applied().get(), job);
+                        let attempt =
+                            handle(command.payload, context, journal.applied().get(), job);
                         Some(attempt.map(PlainAttempt::for_step).boxed())
                     }
                     _ => {

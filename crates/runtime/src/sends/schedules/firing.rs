@@ -255,7 +255,11 @@ impl CheckedSchedule {
 }
 
 /// Calls the program's function that makes a command for the occurrence `at`, and checks the result.
-fn command_at(make: &MakeCommand, at: Timestamp, commands: &Commands) -> Result<StoredCommand, Fault> {
+fn command_at(
+    make: &MakeCommand,
+    at: Timestamp,
+    commands: &Commands,
+) -> Result<StoredCommand, Fault> {
     let made = catch_unwind(AssertUnwindSafe(|| make(at))).map_err(|panic| {
         Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
     });

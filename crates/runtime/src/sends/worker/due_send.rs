@@ -76,7 +76,8 @@ impl DueSend<'_> {
         if ended.fate != Fate::DeadLetter {
             commands.sends.add(-1);
         }
-        AttemptReport::new(self.sends, self.name, &self.send.record, &self.context).answered(&ended);
+        AttemptReport::new(self.sends, self.name, &self.send.record, &self.context)
+            .answered(&ended);
         // Only a saga reports a failure to its schedule. An earlier release may have left such a report for any command.
         if let Some(occurrence) = occurrence
             && !scheduler.catalog.is_saga(&self.send.record.command.name)

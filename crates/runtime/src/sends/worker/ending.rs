@@ -35,7 +35,8 @@ use crate::sends::{SendRecord, follow_up};
 pub(super) const WANTED_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// Follows a rejection of the kind `Forbidden` or `Unauthenticated`.
-const NO_GRANTS: &str = " (a job has no grants and no credential: check the caller where it is sent)";
+const NO_GRANTS: &str =
+    " (a job has no grants and no credential: check the caller where it is sent)";
 
 /// How a send has ended.
 #[derive(Clone, Copy)]
