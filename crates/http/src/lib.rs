@@ -76,6 +76,8 @@ pub use response::location::path_segment;
 pub use response::page::{Page, Paged};
 pub use response::problem::Problem;
 pub use routes::Routes;
+pub use routes::job_route::{JobQuery, job_status};
+pub use routes::job_status::JobStatus;
 pub use routes::route::{Routable, Route, delete, get, patch, post, post_query, put};
 pub use schema::reply_schema::ReplySchema;
 #[doc(hidden)]

@@ -4,6 +4,7 @@
 
 mod components;
 pub(crate) mod document;
+pub(crate) mod job_name;
 pub(crate) mod operation;
 pub(crate) mod route_path;
 mod variants;

@@ -9,6 +9,8 @@ mod event_route;
 mod events;
 mod exports;
 mod fallback;
+pub(crate) mod job_route;
+pub(crate) mod job_status;
 mod merging;
 pub(crate) mod metrics_page;
 mod policy_faults;

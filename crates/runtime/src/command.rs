@@ -93,6 +93,7 @@ pub(crate) struct Commands {
     pub(crate) sends: Arc<SendCount>,
     /// The names of the failure events that the subscribers of this program take. Set before any of them starts.
     pub(crate) taken_failures: OnceLock<Vec<&'static str>>,
+    pub(crate) served_statuses: sends::ServedStatuses,
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) forwarder: Arc<Forwarder>,
@@ -177,6 +178,7 @@ impl Commands {
             node,
             sends,
             taken_failures: OnceLock::new(),
+            served_statuses: sends::ServedStatuses::default(),
             balancer,
             forwarder,
             ids,

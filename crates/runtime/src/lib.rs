@@ -132,7 +132,9 @@ pub use sagas::{
 };
 pub use scheduler::listing::Listing;
 pub use sends::schedules::{Schedule, ScheduleStatus};
-pub use sends::{SendState, SendStatus, Sends};
+#[doc(hidden)]
+pub use sends::ServedState;
+pub use sends::{Progress, ProgressReporter, SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]

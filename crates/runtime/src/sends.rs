@@ -1,7 +1,7 @@
 //! Sends: commands that a transaction records with `tx.send`, and that the [scheduler](crate::scheduler) runs when they
 //! are due.
 //!
-//! The state of a send is its record in the journal. An attempt that is running is not recorded.
+//! The state of a send is its record in the journal. An attempt that is running does not change that record.
 //!
 //! | state | what happens | next state |
 //! |---|---|---|
@@ -35,6 +35,7 @@
 //!
 //! - [`schedules`] makes a send at each time of a cron expression.
 //! - [`kept_status`] keeps the result of a send after its end, and [`state`] returns it to the program.
+//! - [`progress`] records how far a running attempt is.
 //! - [`follow_up`] checks and sends the command of `or_else`.
 //! - [`concurrency`] limits how many sends with the same key run at once.
 //!
@@ -56,6 +57,7 @@ pub(crate) mod module_move;
 pub(crate) mod of_shard;
 mod part;
 mod policy;
+pub(crate) mod progress;
 mod record;
 mod remote;
 mod runtime;
@@ -68,7 +70,8 @@ mod worker;
 
 pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::job::SendJob;
+pub use self::progress::{Progress, ProgressReporter};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
 pub(crate) use self::runtime::SendRuntime;
 pub(crate) use self::staging::stage;
-pub use self::state::SendState;
+pub use self::state::{SendState, ServedState};

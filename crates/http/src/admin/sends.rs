@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::http::Method;
 use catga_core::{Fault, FaultCode, Timestamp, owned_name};
-use catga_runtime::{Node, SagaName, SendStatus};
+use catga_runtime::{Node, Progress, SagaName, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -133,9 +133,20 @@ struct SendBody {
     /// True if an attempt may be running. A viewer does not get it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     running: bool,
+    /// What the running attempt has last reported. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    progress: Option<SendProgress>,
     /// The saga whose compensation it repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     compensated_saga: Option<CompensatedSaga>,
+}
+
+/// How far a send is.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSendProgress))]
+struct SendProgress {
+    done: u64,
+    total: u64,
 }
 
 /// The saga whose compensation a send repeats.
@@ -176,6 +187,7 @@ struct ViewerSend {
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
         let cause = send.cause();
+        let progress = send.progress.map(|Progress { done, total }| SendProgress { done, total });
         let compensated_saga = send.compensated_saga.clone().map(CompensatedSaga::for_reader);
         let SendStatus {
             name, command, payload, due, attempts, last_error, version, running, ..
@@ -190,6 +202,7 @@ impl From<SendStatus> for SendBody {
             cause,
             version,
             running,
+            progress,
             compensated_saga,
         }
     }

@@ -8,6 +8,7 @@ use catga_runtime::{Inventory, Node, check_key_retention};
 use utoipa::ToSchema;
 
 use crate::auth::access::Policy;
+use crate::openapi::job_name::JobName;
 use crate::openapi::route_path::{has_shape, path_faults, path_params};
 use crate::request::fields::Fields;
 use crate::response::page::PAGED;
@@ -52,6 +53,7 @@ pub(crate) struct RouteOptions {
     pub(crate) key_retention: Option<Duration>,
     pub(crate) ignores_unknown_fields: bool,
     pub(crate) version_field: Option<String>,
+    pub(crate) job: Option<JobName>,
 }
 
 impl RouteOptions {
@@ -80,6 +82,8 @@ pub(crate) struct Operation {
     pub(crate) version_field: Option<String>,
     /// Where callers get the answer, if the node handles the message by a saga.
     pub(crate) answer_path: Option<String>,
+    /// Set if the route serves the status of jobs.
+    pub(crate) job: Option<JobName>,
     /// The name of the message.
     pub(crate) message: &'static str,
     /// Whether a service of a node handles the message.
@@ -156,6 +160,7 @@ impl Operation {
             ignores_unknown_fields: route.ignores_unknown_fields,
             version_field: route.version_field.clone(),
             answer_path: None,
+            job: route.job.clone(),
             message: message.name,
             is_handled_by: message.is_handled_by,
             fields: Arc::new(fields),
@@ -211,6 +216,8 @@ impl Operation {
         });
         faults.extend(why.map(|why| format!("{method} {path}: {why}")));
         faults.extend(self.version_fault().map(|why| format!("{method} {path}: {why}")));
+        let why = self.job.as_ref().and_then(|job| job.fault(&self.path_params()));
+        faults.extend(why.map(|why| format!("{method} {path}: {why}")));
         if self.is_live && self.has_body {
             faults.push(format!("{method} {path}: a live query needs `get`; remove `.live()`"));
         }

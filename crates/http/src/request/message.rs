@@ -25,6 +25,13 @@ use crate::request::spelling::{is_alike, misspelt_in_json};
 /// The most unknown parameters whose spelling is checked, since each is compared with all others.
 const UNKNOWN_MAX: usize = 100;
 
+/// Reads a message that is a list of `texts`; false if that fails.
+pub(crate) fn from_texts(draft: &mut dyn Draft, fields: &Fields, texts: &[String]) -> bool {
+    let Ok(json) = serde_json::to_vec(texts) else { return false };
+    let mut json = serde_json::Deserializer::from_slice(&json);
+    decode(draft, Source::Body(&mut json), &Watch::new(fields)).is_ok()
+}
+
 /// Reads a message from the parameters of its path; false if that fails. [`read`] then reports why.
 ///
 /// The route's own parameters are fields of the message: that was checked when the routes were built.

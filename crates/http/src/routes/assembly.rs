@@ -11,6 +11,7 @@ use catga_runtime::Node;
 
 use super::drain_gate::{DrainGate, close_connections};
 use super::errors::styled;
+use super::job_route::job_faults;
 use super::merging::merged;
 use super::policy_faults::policy_faults;
 use super::program_paths::ProgramPaths;
@@ -115,6 +116,7 @@ impl Routes {
         for ErasedRoute { operation, .. } in &self.routes {
             policy_faults(operation, access, &mut faults);
             shard_faults(operation, node, &mut faults);
+            job_faults(operation, node, access, &mut faults);
         }
         for (index, events) in self.events.iter().enumerate() {
             let queries =
@@ -391,7 +393,7 @@ fn check(
     for operation in operations {
         operation.faults(&mut faults);
         let Operation { method, path, name, message, is_handled_by, .. } = *operation;
-        if node.is_some_and(|node| !is_handled_by(node)) {
+        if operation.job.is_none() && node.is_some_and(|node| !is_handled_by(node)) {
             faults.push(format!(
                 "no service of this node handles `{message}`, which is served at {method} {path}: add \
                  the service to the builder of the node"

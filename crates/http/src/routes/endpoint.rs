@@ -37,6 +37,7 @@ use crate::auth::principal::PrincipalReader;
 use crate::base::forwarded_prefix::add_forwarded_prefix;
 use crate::observer::pending::PendingRequest;
 use crate::observer::{Observer, RequestInfo, RouteMetrics};
+use crate::openapi::job_name::JobName;
 use crate::openapi::operation::Operation;
 use crate::openapi::route_path::without_names;
 use crate::request::body;
@@ -89,6 +90,8 @@ pub(crate) struct Endpoint {
     streams: Option<Arc<StreamLimiter>>,
     /// Set if the handler is a saga.
     saga: Option<AnswerRoute>,
+    /// Set if the route serves the status of jobs.
+    job: Option<JobName>,
 }
 
 /// The route at which the callers of a saga fetch its answer.
@@ -109,7 +112,11 @@ impl Endpoint {
         let Operation { method, path, policy, message, .. } = operation;
         let usual = if operation.creates { StatusCode::CREATED } else { StatusCode::OK };
         let guard = || Guard::of_route(access, message, policy);
+        if let Some(job) = &operation.job {
+            node.sends().serve_status(job.command, &job.parts);
+        }
         Self {
+            job: operation.job.clone(),
             observer: observer.clone(),
             metrics: observer.route(method, path, usual),
             exchanges,

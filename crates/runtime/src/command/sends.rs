@@ -20,6 +20,7 @@
 //! - [`ids`] derives the ids of sends, and the names of the streams of sagas.
 //! - [`names`] checks the named sends that a transaction replaces or removes.
 //! - [`count`] estimates the number of sends, for their limit.
+//! - [`served`] remembers the sends whose status a route serves.
 //! - [`forbidden`] reports a send that is dropped because it was rejected as `Forbidden`.
 
 mod cause;
@@ -32,6 +33,7 @@ pub(crate) mod ids;
 pub(crate) mod names;
 mod passed_cause;
 mod remote_cause;
+mod served;
 
 use catga_core::{Context, Fault, MessageId, StagedSend};
 
@@ -43,6 +45,7 @@ pub(crate) use self::forbidden::report_forbidden;
 pub(crate) use self::got_events::GotEvents;
 pub(crate) use self::passed_cause::PassedCause;
 pub(crate) use self::remote_cause::{CauseOfJob, EarlierEvent, RemoteCause};
+pub(crate) use self::served::ServedStatuses;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 

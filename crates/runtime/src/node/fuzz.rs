@@ -15,6 +15,7 @@ use crate::scheduler::time::{Clock, Time};
 use crate::sends::SendRecord;
 use crate::sends::concurrency::LanePlace;
 use crate::sends::kept_status::KeptStatus;
+use crate::sends::progress::StoredProgress;
 use crate::sends::schedules::ScheduleRecord;
 use crate::sends::stored::SendFailures;
 
@@ -35,6 +36,7 @@ fn records_and_events_of_the_scheduler_round_trip_or_are_rejected() {
             decoded::<SendRecord>(bytes);
             decoded::<SendFailures>(bytes);
             decoded::<KeptStatus>(bytes);
+            decoded::<StoredProgress>(bytes);
             decoded::<LanePlace>(bytes);
             decoded::<SagaRecord>(bytes);
             decoded::<Reading>(bytes);

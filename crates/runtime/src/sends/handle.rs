@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use self::changes::Change;
 use self::running::{RUNNING_MARGIN, is_due_within};
+use super::progress::{self, Progress};
 use super::stored::StoredSend;
 use super::{PREFIX, SendRecord, SendRuntime};
 use crate::Listing;
@@ -71,6 +72,9 @@ pub struct SendStatus {
     /// has ended.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
+    /// What the running attempt has last [reported](Progress::report).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
     /// The saga whose compensation this send repeats. If an external step has not succeeded, its compensation is sent
     /// again a day later, in case the step has taken effect late.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -136,7 +140,8 @@ impl<'a> Sends<'a> {
         let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
         let running = self.may_run(&send, self.0.scheduler.now(), RUNNING_MARGIN).await?;
         let status = self.status(name, send.offset, send.record, due, &downtimes);
-        Ok(SendStatus { payload, running, ..status })
+        let progress = progress::of_listed(self.0.scheduler.journal(), name).await?;
+        Ok(SendStatus { payload, running, progress, ..status })
     }
 
     /// Retries a failed send immediately. If it fails again, it is retried for another `limits.retry_period`.
@@ -228,6 +233,9 @@ impl<'a> Sends<'a> {
                 }
                 status.running = status.running
                     && !self.is_held(&status.name, &status.command, incarnation).await?;
+                if status.running {
+                    status.progress = progress::of_listed(journal, &status.name).await?;
+                }
                 items.push(status);
             }
             Ok(Listing { items, next: listed.next })
@@ -277,6 +285,7 @@ impl<'a> Sends<'a> {
             tenant: record.context.tenant,
             command: record.command.name,
             payload: None,
+            progress: None,
             due: due.map(|due| self.0.scheduler.now().wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),

@@ -17,7 +17,7 @@ use catga_core::saga::StepResult;
 use catga_core::{Fault, StreamName};
 use prost::{Enumeration, Message};
 
-use super::{SendRecord, key};
+use super::{SendRecord, key, progress};
 use crate::base::context::NodeContext;
 use crate::command::commit::Writes;
 use crate::command::stored::{encode, read};
@@ -69,6 +69,9 @@ pub(crate) struct KeptStatus {
     /// The code of the rejection.
     #[prost(string, optional, tag = "8")]
     pub(super) code: Option<String>,
+    /// The [owner](SendRecord::owner) of the send. A status that an earlier release has stored has none.
+    #[prost(string, optional, tag = "9")]
+    pub(super) owner: Option<String>,
 }
 
 pub(super) fn open_key(name: &str) -> StreamName {
@@ -86,6 +89,7 @@ impl KeptStatus {
         (keep_ms > 0).then(|| Self {
             command: send.command.name.clone(),
             tenant: send.context.tenant.clone(),
+            owner: send.owner().map(str::to_owned),
             keep_ms,
             end: end.into(),
             ..Self::default()
@@ -126,12 +130,13 @@ impl KeptStatus {
     }
 }
 
-/// Records the end of the cancelled sends, and deletes the statuses whose time is over. Returns how long it is until
-/// the time of the next one is over.
+/// Records the end of the cancelled sends, and deletes outdated progress and the statuses whose time is over. Returns
+/// how long it is until the time of the next status is over.
 ///
 /// A late call does no harm, since a reader checks both cases by itself.
 pub(super) async fn tidy(scheduler: &Scheduler) -> Result<Option<Duration>, Fault> {
     close_cancelled(scheduler).await?;
+    progress::tidy(scheduler).await?;
     delete_outdated(scheduler).await
 }
 

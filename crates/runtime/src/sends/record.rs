@@ -86,6 +86,9 @@ pub(crate) struct SendRecord {
     /// The send's own options; `None` if the program has set none. Read them with [`policy`](Self::policy).
     #[prost(message, optional, boxed, tag = "21")]
     pub(super) policy: Option<Box<StoredPolicy>>,
+    /// True if the sender has chosen another tenant than its own. In that tenant, its principal may be another person.
+    #[prost(bool, tag = "36")]
+    pub(super) is_for_other_tenant: bool,
     /// True once the event `SendFailed` is recorded. If an operator's retry fails too, no second one follows.
     #[prost(bool, tag = "22")]
     pub(super) is_failure_recorded: bool,
@@ -182,6 +185,17 @@ impl SendRecord {
 
     pub(super) fn policy(&self) -> StoredPolicy {
         self.policy.as_deref().copied().unwrap_or_default()
+    }
+
+    /// The principal who may read the status of this send, within the send's tenant.
+    pub(super) fn owner(&self) -> Option<&str> {
+        let principal = self.context.principal.as_deref()?;
+        if principal.is_empty() || self.is_for_other_tenant { None } else { Some(principal) }
+    }
+
+    /// True if a route of this node serves the status of this send, which is called `name`.
+    pub(super) fn is_served(&self, commands: &Commands, name: &str) -> bool {
+        self.owner().is_some() && commands.served_statuses.has(&self.command.name, name)
     }
 
     /// True if the event of another failure has led to this send.

@@ -54,6 +54,7 @@ pub(crate) fn stage(
                 let is_of_series = series.contains(&*command.name);
                 let mut record = record_of(commands, &origin, command, context.clone())?;
                 if tenant.is_some() {
+                    record.is_for_other_tenant = *tenant != context.tenant;
                     record.context.tenant.clone_from(tenant);
                 }
                 record.key.clone_from(key);
@@ -75,6 +76,8 @@ pub(crate) fn stage(
                 if policy.keep_status.is_some() {
                     let name = name.as_deref().ok_or_else(|| status_without_name(&record))?;
                     KeptStatus::open(name, &record, &mut writes);
+                } else if name.as_deref().is_some_and(|name| record.is_served(commands, name)) {
+                    return Err(served_without_status(&record));
                 }
 
                 let name = name.as_ref().unwrap_or(&record.id).clone();
@@ -98,6 +101,15 @@ fn wall_time_of(due: Due, now: Now) -> Timestamp {
 fn status_without_name(send: &SendRecord) -> Fault {
     let command = &send.command.name;
     Fault::invalid(format!("cannot send `{command}`: `keep_status` needs a name; add `.named(…)`"))
+}
+
+#[cold]
+fn served_without_status(send: &SendRecord) -> Fault {
+    let command = &send.command.name;
+    Fault::internal(format!(
+        "cannot send `{command}`: a route serves its status, and would not find it after its end; add \
+         `.keep_status(Duration::from_hours(24))`"
+    ))
 }
 
 /// Fails if the new `sends` would exceed `limits.sends`.

@@ -177,7 +177,10 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Val
 fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {
     let is_recorded = operation.is_command && operation.handler != Handler::Plain;
     let of_a_body = OF_A_BODY.into_iter().filter(|_| operation.has_body);
-    let own: Vec<_> = of_a_body.chain(OF_AN_EFFECT.into_iter().filter(|_| is_recorded)).collect();
+    let mut own: Vec<_> = of_a_body.chain(OF_AN_EFFECT.into_iter().filter(|_| is_recorded)).collect();
+    if operation.job.is_some() {
+        own.push(404);
+    }
     let mut responses = document.problems(&operation.policy, &own, operation.rejections);
     let reply = operation.reply.as_ref().map(|reply| match operation.is_paged {
         // In place, because `Paged` has one name for all types of items.

@@ -9,6 +9,7 @@ use crate::request::call_headers::CallHeaders;
 use crate::request::message::draft::{Draft, DraftOf};
 use crate::response::problem::Rejected;
 use crate::response::reply::to_json;
+use crate::routes::job_route::JobQuery;
 
 /// Begins the exchanges of one route.
 pub(crate) trait Exchanges: Send + Sync {
@@ -104,6 +105,12 @@ impl<M: Query> Typed<M> {
     }
 }
 
+impl<C: Command> Typed<JobQuery<C>> {
+    pub(crate) fn job_status() -> Self {
+        Self { call: read_job::<C>, ..Self::query_with_body() }
+    }
+}
+
 impl<M: Request> Exchanges for Typed<M> {
     fn begin(&self) -> Box<dyn Exchange + '_> {
         Box::new(ExchangeOf { typed: self, draft: (self.draft)(), reply: None, error: None })
@@ -187,6 +194,18 @@ fn send<'a, M: Command>(
             report,
         }),
     )
+}
+
+fn read_job<'a, C: Command>(
+    exchange: &'a mut ExchangeOf<'_, JobQuery<C>>,
+    node: &'a Node,
+    headers: &'a mut CallHeaders,
+) -> Calling<'a> {
+    let read = exchange.draft.take().answer(node, headers.context().clone());
+    Box::pin(read.map(move |status| Replied {
+        answer: exchange.keep(status.map_err(Failure::Fault)),
+        report: None,
+    }))
 }
 
 fn ask<'a, M: Query>(

@@ -9,6 +9,7 @@ use catga_runtime::SentRequest;
 use super::{CallError, Endpoint};
 use crate::auth::access::{AccessError, AdmittedClient, CallerFields, FilledField};
 use crate::base::invalid::Invalid;
+use crate::openapi::job_name::JobName;
 use crate::request::message;
 use crate::request::message::draft::Draft;
 use crate::request::params::Params;
@@ -48,6 +49,9 @@ impl Endpoint {
         admitted: &AdmittedClient,
         mut invalid: Vec<Invalid>,
     ) -> Result<(), CallError> {
+        if let Some(job) = &self.job {
+            return self.read_job_name(job, draft, path, invalid);
+        }
         let filled = self.caller_fields.values(admitted, &self.guard.access)?;
         let empty = self.caller_fields.empty_for(admitted);
         let token = self.caller_fields.token(admitted, &parts.headers)?;
@@ -109,6 +113,23 @@ impl Endpoint {
             PreconditionFailed("the command does not keep the version in its field".to_owned())
         })?;
         Ok(())
+    }
+
+    /// Reads the message of a route of jobs, which is the name of a job.
+    #[inline(never)]
+    fn read_job_name(
+        &self,
+        job: &JobName,
+        draft: &mut dyn Draft,
+        path: Option<&RawPathParams>,
+        mut invalid: Vec<Invalid>,
+    ) -> Result<(), CallError> {
+        let given: Vec<_> = path.into_iter().flat_map(RawPathParams::iter).collect();
+        let parts = job.filled(&given);
+        if !parts.is_some_and(|parts| message::from_texts(draft, &self.fields, &parts)) {
+            invalid.push(Invalid::malformed("the path is not UTF-8"));
+        }
+        if invalid.is_empty() { Ok(()) } else { Err(CallError::Invalid(invalid)) }
     }
 
     /// The parameters that the client has given: those of the path, and for a route without a body the query string.

@@ -18,6 +18,7 @@ use crate::Listing;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan};
 use crate::scheduler::time::{Clock, Time};
+use crate::sends::progress;
 use crate::sends::job::QUEUE;
 use crate::sends::stored::StoredSend;
 
@@ -126,7 +127,8 @@ impl<'a> Sends<'a> {
                 let due = send.due();
                 let running = self.may_run(&send, now, RUNNING_MARGIN).await?;
                 let status = self.status(&name, send.offset, send.record, due, downtimes);
-                listing.items.push(SendStatus { running, ..status });
+                let progress = progress::of_listed(journal, &name).await?;
+                listing.items.push(SendStatus { running, progress, ..status });
             }
             Ok(listing)
         })

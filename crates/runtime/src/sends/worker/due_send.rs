@@ -23,6 +23,7 @@ use crate::base::work_error::WorkError;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::scheduler::time::Now;
 use crate::scheduler::{NO_TIME_LIMIT, Scheduler};
+use crate::sends::progress::ProgressWatch;
 use crate::sends::schedules::Occurrence;
 use crate::sends::stored::StoredSend;
 use crate::sends::{SendRuntime, remote};
@@ -101,8 +102,10 @@ impl DueSend<'_> {
         // The supervisor counts crashes per `item`. An operator's retry rewrites the send's record, so including the
         // record's offset restarts the count.
         let item = (record.id.as_str(), self.send.offset.0);
+        let mut progress = ProgressWatch::new(&self.sends.scheduler, self.name, &self.send);
         let attempted = {
             let handler = pin!(self.call_handler());
+            let handler = pin!(progress.scope(handler));
             if record.job.is_some() {
                 // Bypass the supervisor: a handler in another application cannot crash this process.
                 Ok(handler.await)
