@@ -245,6 +245,7 @@ pub use catga_macros::{
 };
 pub use catga_runtime::{
     Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Progress, ProgressReporter, Schedule, SendState, Sending,
-    SingletonResult, StartError, StartFault, States, Wiring, read_locally,
+    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Progress, ProgressReporter,
+    Schedule, SendState, Sending, SingletonResult, StartError, StartFault, States, Wiring,
+    read_locally,
 };

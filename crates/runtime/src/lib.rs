@@ -131,9 +131,9 @@ pub use sagas::{
     StepState, StepStatus,
 };
 pub use scheduler::listing::Listing;
-pub use sends::schedules::{Schedule, ScheduleStatus};
 #[doc(hidden)]
 pub use sends::ServedState;
+pub use sends::schedules::{Schedule, ScheduleStatus};
 pub use sends::{Progress, ProgressReporter, SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};

@@ -200,8 +200,12 @@ struct Writer {
 impl ProgressWatch {
     pub(super) fn new(scheduler: &Arc<Scheduler>, name: &str, send: &StoredSend) -> Self {
         let begun = StoredProgress::begun(scheduler.journal(), send);
-        let mut attempt =
-            Attempt { scheduler: Arc::clone(scheduler), name: name.to_owned(), begun, writer: None };
+        let mut attempt = Attempt {
+            scheduler: Arc::clone(scheduler),
+            name: name.to_owned(),
+            begun,
+            writer: None,
+        };
         // A route shows that the send is running, even if its handler never reports.
         if send.record.is_served(&scheduler.commands, name) {
             attempt.latest();

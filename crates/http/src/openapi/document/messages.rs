@@ -177,7 +177,8 @@ fn idempotency_key(document: &Document<'_>, operation: &Operation) -> Option<Val
 fn responses(document: &mut Document<'_>, operation: &Operation) -> Value {
     let is_recorded = operation.is_command && operation.handler != Handler::Plain;
     let of_a_body = OF_A_BODY.into_iter().filter(|_| operation.has_body);
-    let mut own: Vec<_> = of_a_body.chain(OF_AN_EFFECT.into_iter().filter(|_| is_recorded)).collect();
+    let mut own: Vec<_> =
+        of_a_body.chain(OF_AN_EFFECT.into_iter().filter(|_| is_recorded)).collect();
     if operation.job.is_some() {
         own.push(404);
     }

@@ -18,8 +18,8 @@ use crate::Listing;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan};
 use crate::scheduler::time::{Clock, Time};
-use crate::sends::progress;
 use crate::sends::job::QUEUE;
+use crate::sends::progress;
 use crate::sends::stored::StoredSend;
 
 /// The most pointers that one scan looks at. They are read in pages.
