@@ -36,7 +36,7 @@
 //!
 //! A deferred event is retried between the events of other streams, so only its own stream waits. With
 //! `on_failure = "pass"`, later events do not wait behind a dead letter. [`dead_letters::queue`] says how these rules
-//! change while a system that the subscriber calls is down.
+//! change while a system that the subscriber calls is down. With `or_else`, a job takes the place of the dead letter.
 //!
 //! # Modules
 //!

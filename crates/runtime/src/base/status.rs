@@ -125,6 +125,8 @@ pub struct SubscriberStatus {
     pub backlog_age: Option<Duration>,
     /// The number of dead letters: events that were set aside after all their attempts had failed.
     pub dead_letters: usize,
+    /// The dead letters that count against `limits.dead_letters`.
+    pub(crate) limited_letters: usize,
     /// When the oldest dead letter was recorded.
     pub(crate) dead_since: Option<Timestamp>,
     /// The number of events that wait behind dead letters.
@@ -154,6 +156,7 @@ impl SubscriberStatus {
             behind: 0,
             backlog_age: None,
             dead_letters: 0,
+            limited_letters: 0,
             dead_since: None,
             parked: 0,
             deferred: 0,

@@ -7,12 +7,14 @@
 //!
 //! - [`queue`] holds the failed events of one subscriber, and infers from them whether a called system is down.
 //! - [`parked`] holds the events that wait behind one failed event.
+//! - [`overflow`] keeps the dead letters for which the queue has no room.
 //! - [`retries`] says when each failed event is attempted again, and moves slow attempts to tasks.
 //! - [`wanted`] finds out whether the program reacts to a last failure.
 //! - [`admin`] lists dead letters for operators, and records their requests to retry or discard one.
 //! - [`requests`] defines these requests, and has the owner carry them out.
 
 pub(crate) mod admin;
+pub(crate) mod overflow;
 pub(crate) mod parked;
 pub(crate) mod queue;
 pub(crate) mod requests;

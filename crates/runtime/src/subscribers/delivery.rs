@@ -21,6 +21,7 @@
 //! - [`waiting`] has the waits of the main loop, for new events or for the end of a pause.
 //! - [`processing`] makes the first attempts at a new event, or parks it behind a failed event of its stream.
 //! - [`later_attempts`] retries an event that has failed its first attempts.
+//! - [`follow_up`] enqueues the job of the option `or_else` after the last attempt.
 //! - [`attempt`] makes one attempt and commits its effect. After a conflict it runs the subscriber again.
 //! - [`run`] runs the subscriber once, and [`author`] helps to turn its `Tx` into an effect.
 //! - [`outcome`] has the results of an attempt and of an epoch.
@@ -31,6 +32,7 @@
 mod attempt;
 mod author;
 pub(crate) mod ephemeral;
+mod follow_up;
 pub(crate) mod interruption;
 mod later_attempts;
 mod lineage;

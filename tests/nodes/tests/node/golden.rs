@@ -110,6 +110,7 @@ fn golden() -> Vec<PathBuf> {
         "leases",
         "lost-jobs",
         "merged-segments",
+        "overflowed-letters",
         "own-database",
         "own-database-options",
         "passes",

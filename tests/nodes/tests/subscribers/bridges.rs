@@ -7,6 +7,7 @@ mod inbox;
 mod outbox;
 mod privacy;
 mod real_logs;
+mod rejections;
 mod releases;
 mod renames;
 mod repeated_messages;

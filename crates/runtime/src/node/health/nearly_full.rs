@@ -22,7 +22,7 @@ pub(crate) fn add_findings(node: &Node, found: &mut Vec<Finding>) {
     };
 
     add("keys", keys_warning(context.journal.keys(), context.limits.keys));
-    add("dead letters", dead_letters_warning(node));
+    add("dead letters", dead_letters_warning(node).or_else(|| overflow_warning(node)));
     for level in node.held() {
         add(level.what, warning(&level));
     }
@@ -39,7 +39,7 @@ fn dead_letters_warning(node: &Node) -> Option<String> {
     let owned = node.subscribers().into_iter().filter(|status| status.is_owner);
     let of_subscribers = owned.map(|status| FailedEvents {
         source: status.name,
-        dead: status.dead_letters,
+        dead: status.limited_letters,
         deferred: status.deferred,
     });
     let of_tables = node.0.tables.dead_letters().map(|(source, dead)| FailedEvents {
@@ -49,6 +49,20 @@ fn dead_letters_warning(node: &Node) -> Option<String> {
     });
     let fullest = of_subscribers.chain(of_tables).max_by_key(FailedEvents::count)?;
     is_nearly_full(fullest.count(), most).then(|| fullest.warning(most))
+}
+
+/// The warning for a subscriber whose dead letters near `limits.sends`, which bounds those that hold up no event.
+fn overflow_warning(node: &Node) -> Option<String> {
+    let most = node.0.context.limits.sends;
+    let owned = node.subscribers().into_iter().filter(|status| status.is_owner);
+    let counts = owned.map(|status| (status.dead_letters - status.limited_letters, status.name));
+    let (count, source) = counts.max()?;
+    is_nearly_full(count, most).then(|| {
+        format!(
+            "`{source}` holds {count} of {most} dead letters (`limits.sends`); at the limit it stops for all callers. \
+             See `letters list --source {source}`, and retry or discard them"
+        )
+    })
 }
 
 /// The events of a subscriber or a table that count against `limits.dead_letters`.

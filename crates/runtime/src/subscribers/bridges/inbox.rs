@@ -199,6 +199,15 @@ impl Inbox {
         Self { ignores_others: true, ..self }
     }
 
+    /// Ends a message without a dead letter if its handler rejects it, such as the cancellation of an order that is
+    /// cancelled already. The rejection is then only logged.
+    ///
+    /// By default a rejected message is a dead letter, since its producer gets no answer.
+    pub fn ignore_rejection(mut self) -> Self {
+        self.policy.ignores_rejection = true;
+        self
+    }
+
     /// Runs a message even if it has fields that its command lacks. It suits a producer that sends more than this
     /// program needs. By default such a message waits, and so do the later messages of its queue, partition or key.
     pub fn ignore_unknown_fields(self) -> Self {

@@ -7,10 +7,10 @@ use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
 
 use super::cursor::{Cursor, EventPosition};
-use super::progress::read_queue;
 use super::records::{RecordKeys, StoredCursor};
 use crate::command::Commands;
 use crate::history::search::read_upto;
+use crate::subscribers::dead_letters::overflow::{ALL, read_with_overflow};
 use crate::subscribers::renames::ownerless::runs_on_balanced_node;
 use crate::subscribers::{Subscription, recorded_subscribers};
 
@@ -111,16 +111,17 @@ pub(crate) async fn streams_with_dead_letters(
     journal: &dyn Journal,
     subscriber: &str,
 ) -> Result<Vec<StreamName>, Fault> {
-    let queue = read_queue(journal, subscriber).await?.unwrap_or_default();
-    Ok(queue.entries.iter().map(|entry| entry.stream.clone()).collect())
+    let recorded = read_with_overflow(journal, subscriber, ALL, usize::MAX).await?;
+    let entries = recorded.iter().flat_map(|recorded| &recorded.progress.queue().entries);
+    Ok(entries.map(|entry| entry.stream.clone()).collect())
 }
 
 /// The offset of the oldest failed event of any subscriber, whether it is a dead letter or is still being retried.
 pub(crate) async fn oldest_dead_letter(journal: &dyn Journal) -> Result<Option<Offset>, Fault> {
     let mut oldest = None;
     for name in recorded_subscribers(journal).await? {
-        let queue = read_queue(journal, &name).await?.unwrap_or_default();
-        let offsets = queue.failed().map(|failed| failed.position.offset);
+        let Some(recorded) = read_with_overflow(journal, &name, ALL, 1).await? else { continue };
+        let offsets = recorded.progress.queue().failed().map(|failed| failed.position.offset);
         oldest = offsets.chain(oldest).min();
     }
     Ok(oldest)

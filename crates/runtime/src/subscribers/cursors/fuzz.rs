@@ -8,6 +8,8 @@ use super::records::{
     RecordKeys, StoredCursor, changes_value, decode_position, encode_position, queue_value,
 };
 use crate::base::retry_hints::RetryHints;
+use crate::subscribers::cursors::records::{decode_letter, letter_value};
+use crate::subscribers::dead_letters::overflow::Overflow;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{
     DeadLetterQueue, FailedEvent, QueueChange, StreamEntry,
@@ -74,14 +76,20 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         assert_eq!(RecordKeys::subscriber_of(&named.cursor), Some(name));
 
         let entries = (0..choices.below(4)).map(|_| entry(&mut choices).into()).collect();
-        let queue = DeadLetterQueue { entries };
         let with_changes = choices.flip();
+        let mut queue = DeadLetterQueue { entries, overflows: Vec::new() };
+        if with_changes && choices.flip() {
+            let since = catga_core::Timestamp::from_millis(choices.number());
+            let count = choices.number();
+            queue.overflows.push(Overflow { id: choices.text(12), count, added: count, since });
+        }
         let whole = queue_value(&queue, with_changes);
         assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
 
         let removed = EventPosition { offset: cursor.upto, index: 0 };
-        let changes: Vec<_> =
+        let mut changes: Vec<_> =
             queue.entries.iter().map(|entry| change_from((**entry).clone(), removed)).collect();
+        changes.extend(queue.overflows.iter().cloned().map(QueueChange::Overflow));
         assert_eq!(keys.decode_changes(&changes_value(&changes)).ok().as_ref(), Some(&changes));
 
         // The rest decodes damaged bytes as each kind of record.
@@ -109,6 +117,7 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         match read_queue {
             Ok((read, with_changes)) => {
                 let value = queue_value(&read, with_changes);
+                let with_changes = with_changes || !read.overflows.is_empty();
                 assert_eq!(keys.decode_queue(&value).ok(), Some((read, with_changes)));
             }
             Err(why) => assert!(why.to_string().contains(keys.queue.as_str()), "{why}"),
@@ -119,6 +128,11 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
             changed.apply(change);
         }
         assert!(changed.dead_letters() <= changed.entries.len());
+
+        if let Ok(letter) = decode_letter(&keys.queue, &bytes) {
+            let value = letter_value(letter.clone());
+            assert_eq!(decode_letter(&keys.queue, &value).ok(), Some(letter));
+        }
 
         if let Some(position) = decode_position(&bytes) {
             assert_eq!(decode_position(&encode_position(position)), Some(position));

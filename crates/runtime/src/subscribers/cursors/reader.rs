@@ -6,9 +6,10 @@
 use catga_core::{Each, Fault, Offset, StreamName};
 
 use super::cursor::{Cursor, EventPosition};
-use super::progress::{SubscriberProgress, read_progress};
+use super::progress::SubscriberProgress;
 use super::records::RecordKeys;
 use crate::base::context::NodeContext;
+use crate::subscribers::dead_letters::overflow::{ALL, read_with_overflow};
 use crate::subscribers::dead_letters::requests::latest_discards;
 use crate::subscribers::{Subscription, Subscriptions};
 
@@ -82,7 +83,7 @@ impl Subscriptions {
             let name = subscription.name;
             let recorded = match subscription.each {
                 Each::Node => None,
-                _ => read_progress(&*node.journal, name).await?,
+                _ => read_with_overflow(&*node.journal, name, ALL, usize::MAX).await?,
             };
             let progress = match recorded {
                 Some(recorded) => recorded.progress,

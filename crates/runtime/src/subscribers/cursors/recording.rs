@@ -141,10 +141,8 @@ impl Recorder<'_> {
     ) -> Result<(), StopReason> {
         let Owner { subscription, commands, work, .. } = self.owner;
 
-        let becomes_dead_letter = !failed.is_deferred
-            && next.queue().get(failed.position).is_none_or(|before| before.is_deferred);
         let mut writes = Writes::default();
-        if becomes_dead_letter {
+        if next.queue().makes_dead_letter(&failed) {
             writes.events.extend(Box::pin(self.failure_event(event, &failed)).await?);
             let subscriber = subscription.name;
             let position = event.meta.position;
@@ -226,8 +224,11 @@ impl Recorder<'_> {
         }
 
         if queue.is_full(limits.dead_letters) {
-            let count = queue.entries.len();
-            return Some(format!("it has {count} dead letters; retry or discard some"));
+            let count = queue.entries.len().saturating_add(queue.overflowed());
+            let name = self.owner.subscription.name;
+            return Some(format!(
+                "it has {count} dead letters; see `letters list --source {name}`, and retry or discard some"
+            ));
         }
         None
     }

@@ -18,7 +18,8 @@ use prost::Message;
 
 use self::messages::{ChangesRecord, CursorRecord, EntryRecord, PositionRecord, QueueRecord};
 use super::cursor::{Coverage, Cursor, EventPosition};
-use crate::subscribers::dead_letters::queue::{DeadLetterQueue, QueueChange};
+use crate::subscribers::dead_letters::overflow::OverflowLetter;
+use crate::subscribers::dead_letters::queue::{DeadLetterQueue, QueueChange, StreamEntry};
 
 /// The reserved category of these records, and of the streams with the
 /// [requests](crate::subscribers::dead_letters::requests) of operators.
@@ -33,9 +34,9 @@ const VERSION: u32 = 1;
 /// The version of a `QueueRecord` that may have `ChangesRecord`s on top.
 const WITH_CHANGES: u32 = 2;
 
-/// A stored queue with [ranges](crate::subscribers::dead_letters::parked) of parked events may have this version. It is
-/// read like [`WITH_CHANGES`].
-const WITH_RANGES: u32 = 3;
+/// The version of a `QueueRecord` with an [overflow](crate::subscribers::dead_letters::overflow), which an earlier
+/// release would lose. It is read like [`WITH_CHANGES`], and so is version 3.
+const WITH_OVERFLOW: u32 = 4;
 
 /// The keys of one subscriber's records.
 #[derive(Clone, Debug)]
@@ -111,11 +112,12 @@ impl RecordKeys {
     /// Returns the queue, and whether its version allows `ChangesRecord`s on top.
     pub(super) fn decode_queue(&self, value: &[u8]) -> Result<(DeadLetterQueue, bool), Fault> {
         let record = QueueRecord::decode(value).map_err(|error| unreadable(&self.queue, error))?;
-        check_version(&self.queue, record.version, WITH_RANGES)?;
+        check_version(&self.queue, record.version, WITH_OVERFLOW)?;
 
         let entries = record.entries.into_iter().map(|entry| Arc::new(entry.into())).collect();
         let with_changes = record.version >= WITH_CHANGES;
-        Ok((DeadLetterQueue { entries }, with_changes))
+        let overflows = record.overflows.into_iter().map(Into::into).collect();
+        Ok((DeadLetterQueue { entries, overflows }, with_changes))
     }
 
     pub(super) fn decode_changes(&self, value: &[u8]) -> Result<Vec<QueueChange>, Fault> {
@@ -150,9 +152,28 @@ impl StoredCursor {
 
 /// Encodes the whole queue. `with_changes` is true if `ChangesRecord`s may follow.
 pub(super) fn queue_value(queue: &DeadLetterQueue, with_changes: bool) -> Bytes {
-    let version = if with_changes { WITH_CHANGES } else { VERSION };
+    let version = if !queue.overflows.is_empty() {
+        WITH_OVERFLOW
+    } else if with_changes {
+        WITH_CHANGES
+    } else {
+        VERSION
+    };
+    let overflows = queue.overflows.iter().map(Into::into).collect();
     let entries = queue.entries.iter().map(|entry| EntryRecord::from(&**entry)).collect();
-    QueueRecord { version, entries }.encode_to_vec().into()
+    QueueRecord { version, entries, overflows }.encode_to_vec().into()
+}
+
+/// Encodes the record of a dead letter in an overflow.
+pub(crate) fn letter_value(letter: OverflowLetter) -> Bytes {
+    EntryRecord::from(&StreamEntry::from(letter)).encode_to_vec().into()
+}
+
+pub(crate) fn decode_letter(key: &StreamName, value: &[u8]) -> Result<OverflowLetter, Fault> {
+    let record = EntryRecord::decode(value).map_err(|error| unreadable(key, error))?;
+    let StreamEntry { stream, dead_letter, .. } = record.into();
+    let event = dead_letter.ok_or_else(|| unreadable(key, "it has no dead letter"))?;
+    Ok(OverflowLetter { stream, event })
 }
 
 /// Encodes one `ChangesRecord`.
@@ -213,7 +234,7 @@ mod tests {
         let newer = CursorRecord { version: VERSION + 1, ..CursorRecord::default() };
         let error = keys.decode_cursor(&newer.encode_to_vec()).expect_err("a newer version");
         assert!(error.to_string().contains("has version 2"), "{error}");
-        let newer = QueueRecord { version: WITH_RANGES + 1, entries: Vec::new() };
+        let newer = QueueRecord { version: WITH_OVERFLOW + 1, ..QueueRecord::default() };
         assert!(keys.decode_queue(&newer.encode_to_vec()).is_err());
     }
 }

@@ -74,5 +74,5 @@ impl Subscription {
 /// Counts the events of `subscriber` that are being retried, are dead letters, or wait behind one of those.
 pub(crate) async fn failed_events(journal: &dyn Journal, subscriber: &str) -> Result<u64, Fault> {
     let queue = read_queue(journal, subscriber).await?.unwrap_or_default();
-    Ok((queue.failed().count() + queue.parked()) as u64)
+    Ok((queue.failed().count() + queue.overflowed() + queue.parked()) as u64)
 }

@@ -3,9 +3,12 @@
 //! Any node can do both, since it only reads the subscriber's records and appends an event. The subscriber's owner,
 //! which is the node that delivers its events, carries out the [request](super::requests) later.
 
+use std::ops::RangeInclusive;
+
 use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
 
+use super::overflow::{ALL, read_with_overflow};
 use super::queue::DeadLetterQueue;
 use super::requests::{RecordedRequest, latest_discards, requests_after};
 use crate::base::context::{check_incarnation, unchanged};
@@ -13,7 +16,7 @@ use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, Expect
 use crate::command::Commands;
 use crate::subscribers::Subscriptions;
 use crate::subscribers::cursors::cursor::EventPosition;
-use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
+use crate::subscribers::cursors::progress::RecordedProgress;
 
 /// Serves the requests of operators that concern subscribers, on any node.
 pub(crate) struct SubscriberAdmin<'a> {
@@ -34,11 +37,22 @@ impl SubscriberAdmin<'_> {
         &'a self,
         subscriber: &'a str,
     ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
+        self.applied_dead_letters_in(subscriber, ALL, usize::MAX)
+    }
+
+    /// As [`applied_dead_letters`](Self::applied_dead_letters), but reads little of a long list. The result has at least
+    /// the first `limit` dead letters at `positions`. It may have others, and is not sorted.
+    pub(crate) fn applied_dead_letters_in<'a>(
+        &'a self,
+        subscriber: &'a str,
+        positions: RangeInclusive<EventPosition>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
         Box::pin(async move {
             let journal = &*self.commands.node.journal;
 
             let Some(RecordedProgress { progress, .. }) =
-                read_progress(journal, subscriber).await?
+                read_with_overflow(journal, subscriber, positions, limit).await?
             else {
                 if self.subscriptions.has_cluster_wide(subscriber) {
                     return Ok(Vec::new());
@@ -135,7 +149,7 @@ impl SubscriberAdmin<'_> {
                 // the append fail.
                 let no_other_request =
                     unchanged(node.current_journal().await?, event.stream.clone()).await?;
-                let letters = self.dead_letters(subscriber).await?;
+                let letters = self.dead_letters_near(subscriber, event_position).await?;
                 let letter = letters.iter().find(|letter| is_meant(letter));
                 expected.check(letter, request)?;
                 if letter.is_none()
@@ -158,7 +172,7 @@ impl SubscriberAdmin<'_> {
         node.lifecycle.check()?;
         check_incarnation(&*node.journal, position)?;
         let exists = self.has_dead_letter_in_memory(subscriber, event_position)
-            || self.dead_letters(subscriber).await?.iter().any(is_meant);
+            || self.dead_letters_near(subscriber, event_position).await?.iter().any(is_meant);
         if !self.subscriptions.runs_on_any_node(subscriber, self.commands) {
             let message = format!(
                 "this node does not have the subscriber `{subscriber}`; ask a node that has it, or hand it over"
@@ -171,6 +185,16 @@ impl SubscriberAdmin<'_> {
             return Err(Fault::new(FaultCode::InvalidMessage, message));
         }
         self.commands.append_with_records(event, Vec::new()).await
+    }
+
+    /// A short list that has the dead letter at `position`, if that exists.
+    async fn dead_letters_near(
+        &self,
+        subscriber: &str,
+        position: EventPosition,
+    ) -> Result<Vec<DeadLetter>, Fault> {
+        self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
+        self.applied_dead_letters_in(subscriber, position..=position, 1).await
     }
 
     /// True if this node owns `subscriber`, and its queue has a dead letter at `position`. This spares the owner from

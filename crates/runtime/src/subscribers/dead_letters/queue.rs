@@ -33,6 +33,7 @@ use std::sync::Arc;
 
 use catga_core::{RecordedEvent, StreamName, Timestamp};
 
+use super::overflow::Overflow;
 use super::parked::{Parked, ParkedRange};
 use crate::base::error_texts::shortened;
 use crate::base::retry_hints::RetryHints;
@@ -50,6 +51,8 @@ const NAMES_BYTES_MAX: usize = 256 << 10;
 pub(crate) struct DeadLetterQueue {
     /// In the order in which the events failed. A clone of the queue shares each entry until it changes that entry.
     pub(crate) entries: Vec<Arc<StreamEntry>>,
+    /// The dead letters that have records of their own. They are not among the `entries`.
+    pub(crate) overflows: Vec<Overflow>,
 }
 
 /// One failed event, and the later events of its stream that wait behind it.
@@ -99,6 +102,8 @@ pub(crate) enum QueueChange {
     Parked { stream: StreamName, range: ParkedRange },
     /// A failed or a released event is delivered or discarded.
     Removed(EventPosition),
+    /// Replaces the overflow with the same id, or removes it if it is empty.
+    Overflow(Overflow),
 }
 
 impl FailedEvent {
@@ -151,7 +156,18 @@ impl StreamEntry {
 
 impl DeadLetterQueue {
     pub(crate) fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.is_empty() && self.overflows.is_empty()
+    }
+
+    /// The number of dead letters in the overflows.
+    pub(crate) fn overflowed(&self) -> usize {
+        let counts = self.overflows.iter().map(|overflow| overflow.count);
+        usize::try_from(counts.fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
+    }
+
+    /// True if `failed` is the failure that makes its event a dead letter.
+    pub(crate) fn makes_dead_letter(&self, failed: &FailedEvent) -> bool {
+        !failed.is_deferred && self.get(failed.position).is_none_or(|before| before.is_deferred)
     }
 
     /// The dead letters and the deferred events, oldest first.
@@ -161,7 +177,7 @@ impl DeadLetterQueue {
 
     /// True if there is a dead letter or a deferred event. Released events do not count.
     pub(crate) fn has_failed_events(&self) -> bool {
-        self.failed().next().is_some()
+        self.failed().next().is_some() || !self.overflows.is_empty()
     }
 
     /// The failed event at `position`.
@@ -169,7 +185,7 @@ impl DeadLetterQueue {
         self.failed().find(|event| event.position == position)
     }
 
-    /// The number of dead letters. Deferred events do not count.
+    /// The number of dead letters among the entries. Deferred events do not count.
     pub(crate) fn dead_letters(&self) -> usize {
         self.failed().filter(|event| !event.is_deferred).count()
     }
@@ -192,7 +208,7 @@ impl DeadLetterQueue {
 
     /// True if the queue is so long that recording a change is much cheaper than recording the whole queue.
     pub(crate) fn is_long(&self) -> bool {
-        self.entries.len() > 4 || self.parked() > 32
+        self.entries.len() > 4 || self.parked() > 32 || !self.overflows.is_empty()
     }
 
     /// True if a system that the subscriber calls seems to be down. The doubtful events are then retried until a
@@ -263,6 +279,12 @@ impl DeadLetterQueue {
             QueueChange::Failed { stream, parks, event } => self.fail(&stream, parks, event),
             QueueChange::Parked { stream, range } => self.park(&stream, range),
             QueueChange::Removed(position) => self.remove(position),
+            QueueChange::Overflow(overflow) => {
+                self.overflows.retain(|other| other.id != overflow.id);
+                if overflow.count > 0 {
+                    self.overflows.push(overflow);
+                }
+            }
         }
     }
 
@@ -324,6 +346,7 @@ impl DeadLetterQueue {
     /// successor. No event may be in both queues.
     pub(crate) fn inherit(&mut self, mut inherited: Self) {
         inherited.remove_empty();
+        inherited.overflows.append(&mut self.overflows);
         for own in mem::take(&mut self.entries) {
             if !own.parks || !inherited.blocks(&own.stream) {
                 inherited.entries.push(own);
@@ -345,6 +368,7 @@ impl DeadLetterQueue {
     /// Adds the queue of an earlier subscriber that this one continues through `past_name`. If both queues block a
     /// stream, the entry with the earlier event stays, and all events of the other entry are parked in it.
     pub(crate) fn merge(&mut self, other: Self) {
+        self.overflows.extend(other.overflows);
         for mut added in other.entries {
             let own = if added.parks { self.blocking(&added.stream) } else { None };
             let Some(earlier) = own else {

@@ -33,6 +33,10 @@ const REQUESTS: Filter = Filter::Names(&[RETRY, DISCARD]);
 /// At most this many requests are read for one operator query, such as a listing of dead letters.
 const LISTED_MAX: usize = 1000;
 
+/// Requests wait while this many dead letters are being retried, if they concern the overflow. Otherwise a retry of all
+/// dead letters would bring all of them into the queue.
+const RETRIED_MAX: usize = 64;
+
 /// A request as it is read from the journal.
 #[derive(PartialEq)]
 pub(super) struct RecordedRequest {
@@ -99,11 +103,28 @@ impl OwnershipEpoch<'_> {
             let page = journal.page(self.recorder.progress.requests_upto, &REQUESTS, PAGE).await?;
             for request in page.events.iter().filter(|request| request.meta.stream == stream) {
                 self.owner.check_active()?;
+                if !Box::pin(self.bring_into_queue(request)).await? {
+                    return Ok(());
+                }
                 Box::pin(self.handle_request(request)).await?;
             }
             self.recorder.progress.requests_upto = page.upto;
         }
         Ok(())
+    }
+
+    /// Recalls the dead letter of `request` from the overflow, if it is there. Returns false if the request must wait.
+    async fn bring_into_queue(&mut self, request: &RecordedEvent) -> Result<bool, StopReason> {
+        let Some(position) = decode_position(&request.payload) else { return Ok(true) };
+        let queue = self.recorder.progress.queue();
+        if queue.overflows.is_empty() || queue.get(position).is_some() {
+            return Ok(true);
+        }
+        let retried = queue.failed().filter(|event| !event.is_deferred && event.attempts_left > 0);
+        if *request.name == *RETRY && retried.count() >= RETRIED_MAX {
+            return Ok(false);
+        }
+        self.recall(position).await.map(|()| true)
     }
 
     /// Carries out one request. The same effect records that it is handled, so no later owner repeats it.

@@ -131,7 +131,7 @@ impl Retries {
     }
 
     /// True if an attempt at the event at `position` is in a task.
-    pub(super) fn has_task(&self, position: EventPosition) -> bool {
+    pub(crate) fn has_task(&self, position: EventPosition) -> bool {
         self.tasks.contains_key(&position)
     }
 

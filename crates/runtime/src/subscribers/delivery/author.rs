@@ -29,6 +29,8 @@ pub(super) struct DeliveryAuthor<'a> {
     has_events: bool,
     /// `None` if the subscriber has read nothing outside of its `Tx`.
     pub(super) guards: Option<Arc<Guards>>,
+    /// True if the transaction is that of the option `or_else`.
+    pub(super) is_follow_up: bool,
 }
 
 impl<'a> DeliveryAuthor<'a> {
@@ -38,7 +40,7 @@ impl<'a> DeliveryAuthor<'a> {
         context: &'a Context,
         name: &'static str,
     ) -> Self {
-        Self { owner, event, context, name, cause: None, has_events: false, guards: None }
+        Self { owner, event, context, name, cause: None, has_events: false, guards: None, is_follow_up: false }
     }
 
     /// The cause of the events that the subscriber has staged; `None` if it has staged no event.
@@ -99,10 +101,12 @@ impl Author for DeliveryAuthor<'_> {
 
     fn send_origin<'a>(&'a self, replaced: Option<&'a Replaced>) -> SendOrigin<'a> {
         let meta = &self.event.meta;
+        // After a restore, an event that was delivered may fail. Its follow-up must not get the id of a lost send.
+        let suffix = if self.is_follow_up { "/or-else" } else { "" };
         SendOrigin {
             context: self.context,
             id: meta.message_id,
-            origin: format!("{}/{}/{}/{}", self.name, meta.stream, meta.version, meta.at),
+            origin: format!("{}/{}/{}/{}{suffix}", self.name, meta.stream, meta.version, meta.at),
             is_job: false,
             cause: self.cause.as_ref(),
             replaced,

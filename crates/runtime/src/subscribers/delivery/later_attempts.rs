@@ -94,7 +94,8 @@ impl OwnershipEpoch<'_> {
         if was_outage_probe && failed.is_deferred == before.is_deferred {
             return Ok(());
         }
-        self.recorder.set_aside(&event, failed, self.recorder.progress.clone()).await
+        let next = self.recorder.progress.clone();
+        self.set_aside(&event, failed, next).await
     }
 }
 

@@ -6,8 +6,9 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{Event, Layer, RecordedEvent, Subscriber};
+use catga_core::{Each, Event, Layer, RecordedEvent, Subscriber};
 
+use super::follow_up::FollowUp;
 use super::run::permanent;
 use super::target::{DeliveryError, DeliveryTarget, LayeredSubscriber, SubscriptionTarget};
 use crate::subscribers::Subscription;
@@ -16,6 +17,8 @@ use crate::subscribers::renames::past_cursors::{self, Join};
 /// The part of a subscriber that takes one type of event.
 pub(crate) struct Method {
     pub(crate) target: Box<dyn DeliveryTarget>,
+    /// The option `or_else`.
+    follow_up: Option<Box<dyn DeliveryTarget>>,
     event_type: TypeId,
     /// The names under which events of this type are stored.
     pub(crate) events: &'static [&'static str],
@@ -31,8 +34,20 @@ pub(crate) struct Method {
 
 impl Method {
     pub(crate) fn new<H: Subscriber, L: Layer>(subscriber: H, layers: Arc<L>) -> Self {
+        const {
+            let is_possible = H::OR_ELSE.is_none() || matches!(H::EACH, Each::Cluster);
+            assert!(is_possible, "`OR_ELSE` needs `Each::Cluster`");
+        }
+        let mut follow_up: Option<Box<dyn DeliveryTarget>> = None;
+        // The condition is `const`, so that no code is compiled for a method without the option.
+        if const { H::OR_ELSE.is_some() }
+            && let Some(send) = H::OR_ELSE
+        {
+            follow_up = Some(Box::new(FollowUp { subscriber: H::NAME, send }));
+        }
         Self {
             target: Box::new(LayeredSubscriber { subscriber, layers }),
+            follow_up,
             event_type: TypeId::of::<H::Event>(),
             events: <H::Event as Event>::NAMES,
             takes_imported: H::IMPORTED_EVENTS,
@@ -121,6 +136,13 @@ impl Subscription {
                  them a subscriber of its own",
             )),
         }
+    }
+
+    /// The option `or_else` of the method that takes `event`, if that method has one.
+    pub(super) fn follow_up_of(&self, event: &RecordedEvent) -> Option<&dyn DeliveryTarget> {
+        // If two methods take the event, it has reached neither of them.
+        self.target_of(event).ok()?;
+        self.methods().iter().find(|method| method.target.takes(event))?.follow_up.as_deref()
     }
 
     /// The past name of the method that takes `event`, if that method has one.

@@ -12,7 +12,7 @@
 //! | suspended         | the operator ends the pause                               | draining         |
 //! | taking over       | the progress of renamed subscribers is merged             | delivering       |
 //! | delivering        | an operator hands another subscriber over to this one     | taking over      |
-//! | delivering        | the queue of failed events is full                        | waiting for room |
+//! | delivering        | the queue of failed events is full, and cannot overflow   | waiting for room |
 //! | delivering        | an event cannot be read or decoded, or jobs are held      | paused           |
 //! | waiting for room  | a retry or a discard makes room                           | delivering       |
 //! | paused            | an operator resumes the subscriber, or skips the event    | delivering       |
@@ -187,6 +187,7 @@ impl<'o> OwnershipEpoch<'o> {
 
             self.serve_queue().await?;
             self.deliver_released().await?;
+            self.make_room().await?;
 
             // Any new event may fail, so none is attempted while the queue has no room for it.
             if let Some(why) = self.recorder.full_reason() {

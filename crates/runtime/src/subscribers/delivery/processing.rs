@@ -220,7 +220,7 @@ impl OwnershipEpoch<'_> {
                 || (failed.is_doubtful && next.queue().withholds_dead_letters());
         }
         self.retries.schedule(&failed, owner);
-        Box::pin(self.recorder.set_aside(event, failed, next)).await.map(|()| None)
+        Box::pin(self.set_aside(event, failed, next)).await.map(|()| None)
     }
 }
 

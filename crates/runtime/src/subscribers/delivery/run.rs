@@ -106,7 +106,7 @@ pub(crate) async fn handle(
 }
 
 /// Runs a subscriber that takes a `Tx`, and turns the transaction into writes.
-async fn handle_with_tx(
+pub(super) async fn handle_with_tx(
     owner: &Owner,
     target: &dyn DeliveryTarget,
     event: &RecordedEvent,
@@ -158,6 +158,7 @@ async fn handle_with_tx(
         reads: reads.as_slice(),
     };
     let mut author = DeliveryAuthor::new(owner, event, context, origin.name);
+    author.is_follow_up = target.is_follow_up();
     let Draft { writes, requires_tag, .. } = effect::from_tx(&tx, &run, &mut author).await?;
 
     // After a conflict, fail if the subscriber appends to a stream that has ended. Every further run would conflict

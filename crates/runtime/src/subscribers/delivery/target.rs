@@ -50,6 +50,11 @@ pub(crate) trait DeliveryTarget: Send + Sync {
     /// True if the subscriber takes a [`Tx`].
     fn records(&self) -> bool;
 
+    /// True for the option `or_else` of a method.
+    fn is_follow_up(&self) -> bool {
+        false
+    }
+
     fn name(&self) -> &'static str;
 
     /// True if `event` has the type that the subscriber takes. An imported event is taken only if the subscriber has

@@ -15,7 +15,9 @@ use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::pause::{Skip, Skippable, resting};
 use crate::base::race::{race, unless, yield_now};
+use crate::base::work_error::WorkError;
 use crate::subscribers::cursors::cursor::ProcessedRange;
+use crate::subscribers::dead_letters::queue::FailedEvent;
 
 /// What has ended [`wait_for_work`].
 enum Wakeup {
@@ -134,9 +136,10 @@ impl OwnershipEpoch<'_> {
             && let Some(event) = Box::pin(probe.position.read(owner.journal())).await?
         {
             self.retries.forget(probe.position);
-            let attempts = probe.attempts + 1;
+            let error = WorkError::plain(probe.last_error);
+            let failed = FailedEvent::new(&event, probe.attempts + 1, &error, owner.wall_time());
             let next = self.recorder.progress.clone();
-            Box::pin(self.recorder.dead_letter(&event, attempts, &probe.last_error, next)).await?;
+            Box::pin(self.set_aside(&event, failed, next)).await?;
         }
 
         match wakeup {

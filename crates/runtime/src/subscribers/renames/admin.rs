@@ -27,6 +27,8 @@ use crate::subscribers::bridges::inbox::subscriber::discard_all;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::cursors::progress::{RecordedProgress, read_progress};
 use crate::subscribers::cursors::records::RecordKeys;
+use crate::subscribers::dead_letters::overflow::moves::discard_overflow;
+use crate::subscribers::dead_letters::overflow::{ALL, read_with_overflow};
 use crate::subscribers::{SubscriberAdmin, Subscription};
 
 impl SubscriberAdmin<'_> {
@@ -40,13 +42,14 @@ impl SubscriberAdmin<'_> {
                 return files.remove(self.commands, name, None).await;
             }
 
-            let cursor_at = self.check_ownerless(name).await?;
+            let mut cursor_at = self.check_ownerless(name).await?;
+            let streams = Box::pin(discard_overflow(self.commands, name, &mut cursor_at)).await?;
             let mut writes = removal_writes(&*self.commands.node.journal, name, cursor_at).await?;
             // A successor record with an empty name marks the removal. If a rollback runs the subscriber again, it
             // continues after the offset of that record, and so repeats nothing.
             writes.put(RecordKeys::of(name).successor, Bytes::new());
             // An inbox also has failed messages, which are stored apart from its dead letters.
-            writes.append(Box::pin(discard_all(self.commands, name)).await?);
+            writes.append(Box::pin(discard_all(self.commands, name, streams)).await?);
             self.commands.request_writes(writes).await
         })
     }
@@ -83,7 +86,8 @@ impl SubscriberAdmin<'_> {
             }
 
             let cursor_at = self.check_ownerless(name).await?;
-            if let Some(RecordedProgress { progress, .. }) = read_progress(journal, name).await? {
+            let recorded = read_with_overflow(journal, name, ALL, usize::MAX).await?;
+            if let Some(RecordedProgress { progress, .. }) = recorded {
                 let predecessor = Inheritance { name: name.to_owned(), cursor_at, progress };
                 Box::pin(check_events(journal, &predecessor, subscription)).await?;
             }

@@ -22,6 +22,7 @@ use crate::subscribers::bridges::inbox::subscriber::pending_dead_letters;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
 use crate::subscribers::cursors::progress::SubscriberProgress;
 use crate::subscribers::cursors::recording::Recorder;
+use crate::subscribers::dead_letters::overflow::ALL;
 use crate::subscribers::dead_letters::queue::StreamEntry;
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;
@@ -136,6 +137,17 @@ impl Inheritance {
             };
             dead_letter.take_if(|letter| !is_needed(letter.position));
             *parked = parked.filtered(recorder, stream, is_needed).await?;
+        }
+        if !is_inbox && !next.is_at_beginning() {
+            for overflow in &mut inherited.overflows {
+                for letter in overflow.read(journal, &ALL, usize::MAX).await? {
+                    if next.has_processed(letter.event.position) {
+                        writes.delete(overflow.key(letter.event.position));
+                        overflow.count = overflow.count.saturating_sub(1);
+                    }
+                }
+            }
+            inherited.overflows.retain(|overflow| overflow.count > 0);
         }
         next.queue_mut().inherit(inherited);
 

@@ -189,7 +189,7 @@ async fn read_subscribers_except(
         }
         // A subscriber whose dead letters cannot be read is still listed, with counts of zero.
         let queue = read_queue(journal, &name).await.ok().flatten().unwrap_or_default();
-        let dead_letters = queue.failed().count();
+        let dead_letters = queue.failed().count() + queue.overflowed();
         let parked = queue.parked();
         found.push(OwnerlessSubscriber { name, each: Each::Cluster, dead_letters, parked });
     }

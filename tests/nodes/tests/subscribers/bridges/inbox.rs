@@ -21,7 +21,7 @@ fn typed(name: &str, mut message: BrokerMessage) -> BrokerMessage {
 }
 
 #[test]
-fn a_message_of_a_queue_counts_once_and_is_acknowledged_also_after_a_rejection() {
+fn a_message_of_a_queue_counts_once_and_is_acknowledged_also_after_an_ignored_rejection() {
     catga_testkit::run(1, async |host| {
         let queue = MemoryBroker::new().queue("commands");
         let mut of_another_source = booking(1);
@@ -29,7 +29,8 @@ fn a_message_of_a_queue_counts_once_and_is_acknowledged_also_after_a_rejection()
         for message in [booking(1), booking(0), booking(1), booking(2), of_another_source] {
             queue.push(message);
         }
-        let builder = ledger().host(host).take(Inbox::new(IN, queue.clone()).command::<Book>());
+        let inbox = Inbox::new(IN, queue.clone()).command::<Book>().ignore_rejection();
+        let builder = ledger().host(host).take(inbox);
         let node = builder.start().await.expect("it starts");
         wait_until(&node, "all are acknowledged", async || queue.messages().is_empty()).await;
         assert_eq!(numbers(&node).await, [1, 2, 1]);
@@ -172,7 +173,7 @@ fn a_topic_goes_on_after_a_restart_and_needs_no_ids_and_keys() {
         let topic = broker.topic("commands");
         limits.keys = 1;
         let start = async |topic| {
-            let inbox = Inbox::new(IN, topic).command::<Book>().ignore_ids();
+            let inbox = Inbox::new(IN, topic).command::<Book>().ignore_ids().ignore_rejection();
             let builder = ledger().host(host.clone()).limits(limits.clone()).take(inbox);
             builder.data_dir("/data").start().await.expect("it starts")
         };

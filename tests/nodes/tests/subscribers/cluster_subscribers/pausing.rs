@@ -42,18 +42,20 @@ fn subscriber_pauses_at_its_limits() {
         assert_eq!(shop.shipped_in_the_end(&host, 5).await, [1, 2, 3, 4, 5]);
         assert_eq!(shop.owner("ship").expect("owned").state, SubscriberState::Running);
 
+        // Two dead letters fit into the queue, and one into its overflow.
         limits.dead_letters = 2;
+        limits.sends = 1;
         let shop = ParcelShop::start_with(&host, limits, &["notify"]).await;
-        shop.probe.fail_only([1, 2, 3]);
-        for number in 1..=4 {
+        shop.probe.fail_only([1, 2, 3, 4]);
+        for number in 1..=5 {
             shop.order(0, "a", number).await;
         }
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 0)).await;
-        assert_eq!(shop.probe.numbers("notify"), [1, 2]);
+        assert_eq!(shop.probe.numbers("notify"), [1, 2, 3]);
         let letter = shop.letters("notify").await.remove(1);
         let discarded = shop.nodes[0].discard_dead_letter("notify", letter.position, letter.index);
         discarded.await.expect("asked for");
-        shop.cluster.wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2, 3]).await;
+        shop.cluster.wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2, 3, 4]).await;
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 0)).await;
     });
 }

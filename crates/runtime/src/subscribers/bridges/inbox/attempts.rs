@@ -13,6 +13,7 @@
 //! | either   | the journal knows the id, with the same content               | done: `Duplicate`         |
 //! | either   | the journal knows the id, with other content                  | failed                    |
 //! | either   | the effect is committed                                       | done: `Recorded`          |
+//! | running  | the handler rejects it: that effect also records the failure  | done: `Recorded`          |
 //! | either   | the journal or a view is unavailable                          | the same, after a backoff |
 //! | running  | another retryable fault, for less than `limits.retry_period`  | running, after a backoff  |
 //! | running  | any other error, fewer than `limits.delivery_attempts` times  | running, after a backoff  |
@@ -215,13 +216,7 @@ impl Intake<'_> {
             let attempted = match &pending.command {
                 Ok(command) => {
                     let _permit = self.wait_for_permit(&arrival, command).await?;
-                    let item = arrival.supervised_item("run", message);
-                    let time_limit = self.target.inbox.time_limit(&node.limits);
-                    let run = work.attempt(item, time_limit, effect.run(command));
-                    match run.await {
-                        Ok(returned) => returned.map_err(classify),
-                        Err(interrupted) => Err(JobError::from(interrupted)),
-                    }
+                    self.run_command(command, message, &arrival, effect).await
                 }
                 Err(error) => {
                     let attempts = retries.failed_attempts().max(1);
@@ -337,6 +332,29 @@ impl Intake<'_> {
         }
     }
 
+    /// Makes one attempt at `command`. If the handler rejects it, the same effect keeps `message` as failed.
+    async fn run_command(
+        &self,
+        command: &EncodedCommand,
+        message: &BrokerMessage,
+        arrival: &Arrival<'_>,
+        effect: MessageEffect<'_>,
+    ) -> Result<Offset, JobError> {
+        let node = &self.handlers.commands.node;
+        let origin = effect.origin;
+        let attempts = effect.context.failed_attempts.saturating_add(1);
+        let watch = node.error_texts.watch();
+        let keep_as_failed = |rejection: String| {
+            let error = node.error_texts.clean(watch, rejection);
+            self.failed_writes(message, &arrival.name, attempts, &error, origin)
+        };
+
+        let item = arrival.supervised_item("run", message);
+        let time_limit = self.target.inbox.time_limit(&node.limits);
+        let run = effect.run(command, &keep_as_failed);
+        arrival.work.attempt(item, time_limit, run).await?.map_err(classify)
+    }
+
     /// Waits until the limit of the source admits an attempt at `command`. Returns `None` at once if no limit applies.
     async fn wait_for_permit<'a>(
         &'a self,
@@ -361,12 +379,25 @@ impl Intake<'_> {
         error: &str,
         mut effect: MessageEffect<'_>,
     ) -> Result<Offset, Fault> {
+        effect.writes.append(self.failed_writes(message, name, attempts, error, effect.origin)?);
+        effect.commit(None).await
+    }
+
+    /// The event that keeps `message` as failed, and the key with which it is encrypted.
+    fn failed_writes(
+        &self,
+        message: &BrokerMessage,
+        name: &str,
+        attempts: u32,
+        error: &str,
+        origin: &str,
+    ) -> Result<Writes, Fault> {
         let commands = &self.handlers.commands;
         let may_keep = error != NEARLY_DROPPED_PASSWORD || commands.people.cipher.is_some();
         let message = may_keep.then(|| message.clone());
         // Store the origin for an operator's retry, unless an earlier message had the same id. That message had the
         // same origin, so the retry's sends would get ids that are already used.
-        let origin = (error != OTHER_CONTENT).then(|| effect.origin.to_owned());
+        let origin = (error != OTHER_CONTENT).then(|| origin.to_owned());
         let mut failed = FailedMessage { message, attempts, origin, ..FailedMessage::default() };
 
         let watch = commands.node.error_texts.watch();
@@ -381,9 +412,10 @@ impl Intake<'_> {
             _ => format!("{name}: {}", commands.node.error_texts.clean(watch, error)),
         };
 
-        effect.writes.events.push(failed.into_event(self.target.inbox.stream()));
-        effect.writes.append(key_writes);
-        effect.commit(None).await
+        let mut writes = Writes::default();
+        writes.events.push(failed.into_event(self.target.inbox.stream()));
+        writes.append(key_writes);
+        Ok(writes)
     }
 
     /// Fails if the record of the message's partition has changed, since no further attempt could then count. The

@@ -16,7 +16,10 @@ use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
 use crate::command::sends::ids::check_unused;
 use crate::command::sends::names::{check_replaced, give_owners};
-use crate::command::sends::{SendOrigin, report_forbidden};
+use crate::command::sends::SendOrigin;
+
+/// Follows the text of a rejection of the kind `Forbidden` or `Unauthenticated`.
+const NO_GRANTS: &str = " (a message has no grants and no credential: see `Inbox::principal`)";
 
 /// Everything that the effect of a message needs, apart from the command. It is used for one attempt.
 pub(super) struct MessageEffect<'a> {
@@ -36,9 +39,13 @@ pub(super) struct MessageEffect<'a> {
     pub(super) writes: Writes,
 }
 
+/// Takes the text of a rejection that the inbox does not ignore. It returns the writes to commit with the rejection, or
+/// a fault if nothing must be committed.
+pub(super) type OnRejection<'a> = &'a (dyn Fn(String) -> Result<Writes, Fault> + Sync);
+
 impl MessageEffect<'_> {
     /// Makes one attempt at `command`, and returns the offset of the effect.
-    pub(super) async fn run(self, command: &EncodedCommand) -> Result<Offset, JoinedError> {
+    pub(super) async fn run(self, command: &EncodedCommand, on_rejection: OnRejection<'_>) -> Result<Offset, JoinedError> {
         let entry = self.handlers.catalog.get(&command.name).map_err(Fault::invalid)?;
         if !matches!(entry.handler, Handler::Durable) || self.row_options.is_some() {
             return Ok(self.commit(Some(command)).await?);
@@ -49,23 +56,23 @@ impl MessageEffect<'_> {
         context.deadline = policy.attempt_timeout;
         let context = &context;
         let writes_for_answer = |answer| {
-            // A rejected message is done, and is not retried. Log the rejection, since no caller receives it.
-            if let StepResult::Rejection(error) = answer {
-                let command = &*command.name;
-                let rejection = (entry.rejection)(&error);
-                let correlation_id = context.correlation.as_deref();
-                tracing::info!(
-                    origin,
-                    command,
-                    rejection,
-                    correlation_id,
-                    "the handler rejected a message"
-                );
-                if (entry.is_forbidden)(&error) {
-                    report_forbidden(&handlers.commands.node, command);
-                }
+            let mut writes = writes.clone();
+            let StepResult::Rejection(error) = answer else { return Ok(writes) };
+            let mut rejection = (entry.rejection)(&error);
+            if (entry.is_forbidden)(&error) {
+                rejection.push_str(NO_GRANTS);
             }
-            Ok(writes.clone())
+            if policy.ignores_rejection {
+                let command = &*command.name;
+                let correlation_id = context.correlation.as_deref();
+                tracing::info!(origin, command, rejection, correlation_id, "the handler rejected a message");
+                return Ok(writes);
+            }
+            writes.append(on_rejection(match &error.code {
+                Some(code) => format!("rejected as `{code}`: {rejection}"),
+                None => format!("rejected: {rejection}"),
+            })?);
+            Ok(writes)
         };
         let job = JoinedJob { origin, cause: None, writes: &writes_for_answer };
         let handler = &handlers.joined[&*command.name];

@@ -4,8 +4,10 @@
 //! had at its first attempt. That matters if a restore loses the retry and the source delivers the message once more:
 //! both runs must give external systems the same idempotency keys.
 
+use std::sync::OnceLock;
+
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{EncodedCommand, Fault, NO_CONTEXT, Offset, RecordedEvent};
+use catga_core::{EncodedCommand, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent};
 use catga_journal::Journal;
 
 use super::Inbox;
@@ -136,12 +138,26 @@ async fn run_with_first_origin(
     if let Some(origin) = first_origin {
         let as_first_attempt =
             MessageEffect { origin, key: None, writes: effect.writes.clone(), ..effect };
-        match as_first_attempt.run(command).await {
+        match run_unless_rejected(as_first_attempt, command).await {
             Err(JoinedError::Fault(fault)) if fault.code() == IN_USE => {}
             result => return result,
         }
     }
-    effect.run(command).await
+    run_unless_rejected(effect, command).await
+}
+
+/// Makes one attempt at `command`. A rejection commits nothing, so that the dead letter stays.
+async fn run_unless_rejected(
+    effect: MessageEffect<'_>,
+    command: &EncodedCommand,
+) -> Result<Offset, JoinedError> {
+    let rejected = OnceLock::new();
+    let refuse = |rejection: String| {
+        rejected.get_or_init(|| rejection);
+        Err(Fault::new(FaultCode::WrongState, "the handler has rejected a dead letter's message"))
+    };
+    let ran = effect.run(command, &refuse).await;
+    ran.map_err(|error| rejected.get().cloned().map_or(error, JoinedError::Domain))
 }
 
 /// How often `partition` had been halted when `event` recorded its failed message. An inbox *halts* a partition that no

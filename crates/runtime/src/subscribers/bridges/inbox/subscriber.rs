@@ -27,6 +27,7 @@ use crate::command::streams::retention_queue::RetentionQueue;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::cursors::progress::{RecordedProgress, SubscriberProgress, read_progress};
 use crate::subscribers::cursors::recording::Recorder;
+use crate::subscribers::dead_letters::overflow::read_with_overflow;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::delivery::outcome::{DeliveryOutcome, StopReason};
 use crate::subscribers::delivery::owner::Owner;
@@ -156,6 +157,15 @@ pub(crate) async fn discard_failed_message(
     Ok(())
 }
 
+/// The writes that erase the key of the discarded message at `position`.
+pub(crate) async fn erasure_of_discarded(
+    journal: &dyn Journal,
+    position: EventPosition,
+) -> Result<Writes, Fault> {
+    let event = position.read(journal).await?;
+    Ok(event.as_ref().map(FailedMessage::erasure_after_discard).unwrap_or_default())
+}
+
 /// Lets the journal forget the failed messages in `stream`, if all of them are settled.
 pub(crate) async fn forget_settled(
     recorder: &mut Recorder<'_>,
@@ -163,7 +173,9 @@ pub(crate) async fn forget_settled(
 ) -> Result<(), StopReason> {
     let commands = &recorder.owner.commands;
     let progress = &recorder.progress;
-    let has_dead_letter = progress.queue().entries.iter().any(|entry| entry.stream == *stream);
+    let queue = progress.queue();
+    let has_dead_letter =
+        queue.overflowed() > 0 || queue.entries.iter().any(|entry| entry.stream == *stream);
     if has_dead_letter {
         return Ok(());
     }
@@ -206,8 +218,9 @@ async fn forgetting_writes(
 }
 
 /// The writes that discard all failed messages of `inbox`, when an operator removes it. Call this only while no node
-/// runs the inbox. If `inbox` names another kind of subscriber, the writes are empty.
-pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writes, Fault> {
+/// runs the inbox. If `inbox` names another kind of subscriber, the writes are empty. `streams` has the streams of the
+/// failed messages that are discarded already.
+pub(crate) async fn discard_all(commands: &Commands, inbox: &str, mut streams: BTreeSet<StreamName>) -> Result<Writes, Fault> {
     let journal = &*commands.node.journal;
     let progress = match read_progress(journal, inbox).await {
         Ok(stored) => stored.map(|recorded| recorded.progress).unwrap_or_default(),
@@ -219,20 +232,20 @@ pub(crate) async fn discard_all(commands: &Commands, inbox: &str) -> Result<Writ
     let mut writes = Writes::default();
     // Collect the streams to forget. If the inbox was renamed, some of its dead letters are in the stream of its former
     // name.
-    let mut streams = vec![Inbox::stream_of(inbox)];
+    streams.insert(Inbox::stream_of(inbox));
     let dead_letters = progress.queue().failed().filter(|failed| failed.event_name == FAILED);
     let positions: Vec<_> = dead_letters.map(|failed| failed.position).collect();
     for position in positions {
         if let Some(event) = position.read(journal).await? {
             writes.append(FailedMessage::erasure_after_discard(&event));
-            streams.push(event.meta.stream);
+            streams.insert(event.meta.stream);
         }
     }
     for event in failed_after(journal, inbox, progress.cursor).await? {
         writes.append(FailedMessage::erasure_after_discard(&event));
     }
 
-    for stream in BTreeSet::from_iter(streams) {
+    for stream in streams {
         if let Some((_, forgetting)) = forgetting_writes(commands, &stream).await? {
             writes.append(forgetting);
         }
@@ -291,10 +304,9 @@ pub(crate) async fn is_settled(
     inbox: &str,
     offset: Offset,
 ) -> Result<bool, Fault> {
-    let Some(RecordedProgress { progress, .. }) = read_progress(journal, inbox).await? else {
-        return Ok(false);
-    };
     let position = EventPosition { offset, index: 0 };
+    let recorded = read_with_overflow(journal, inbox, position..=position, 1).await?;
+    let Some(RecordedProgress { progress, .. }) = recorded else { return Ok(false) };
     // Check the cursor too: an event after the cursor is also missing from the queue of dead letters, but only because
     // it has not been added yet.
     Ok(progress.cursor.is_past(position) && progress.queue().get(position).is_none())

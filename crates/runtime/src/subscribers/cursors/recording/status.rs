@@ -26,9 +26,13 @@ impl Recorder<'_> {
         *subscription.queue.lock() = self.progress.shared_queue();
 
         let queue = self.progress.queue();
-        let dead_letters = queue.dead_letters();
-        let dead_since =
-            queue.failed().filter(|event| !event.is_deferred).map(|event| event.at).min();
+        let dead_letters = queue.dead_letters().saturating_add(queue.overflowed());
+        let dead_times = queue.failed().filter(|event| !event.is_deferred).map(|event| event.at);
+        let dead_since = dead_times.chain(queue.overflows.iter().map(|it| it.since)).min();
+        let can_overflow = queue.overflow_room(&self.owner.commands.node.limits) > 0;
+        let staying = queue.entries.iter().filter(|entry| entry.parks || !can_overflow);
+        let staying = staying.filter_map(|entry| entry.dead_letter.as_ref());
+        let limited_letters = staying.filter(|event| !event.is_deferred).count();
         let parked = queue.parked();
         let deferred = queue.failed().filter(|event| event.is_deferred).count();
         let last_deferred = queue.failed().rfind(|event| event.is_deferred);
@@ -37,6 +41,7 @@ impl Recorder<'_> {
         let mut status = subscription.status.lock();
         status.cursor = self.progress.cursor.upto;
         status.dead_letters = dead_letters;
+        status.limited_letters = limited_letters;
         status.dead_since = dead_since;
         status.parked = parked;
         status.deferred = deferred;

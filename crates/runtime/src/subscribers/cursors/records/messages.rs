@@ -8,6 +8,7 @@ use prost::Message;
 use crate::base::retry_hints::RetryHints;
 use crate::base::retry_hints::record::RetryHintsRecord;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition, ProcessedRange};
+use crate::subscribers::dead_letters::overflow::Overflow;
 use crate::subscribers::dead_letters::parked::ParkedRange;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange, StreamEntry};
 
@@ -49,6 +50,21 @@ pub(super) struct QueueRecord {
     pub(super) version: u32,
     #[prost(message, repeated, tag = "2")]
     pub(super) entries: Vec<EntryRecord>,
+    #[prost(message, repeated, tag = "3")]
+    pub(super) overflows: Vec<OverflowRecord>,
+}
+
+/// The stored form of an [`Overflow`].
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct OverflowRecord {
+    #[prost(string, tag = "1")]
+    id: String,
+    #[prost(uint64, tag = "2")]
+    count: u64,
+    #[prost(uint64, tag = "3")]
+    added: u64,
+    #[prost(uint64, tag = "4")]
+    since_ms: u64,
 }
 
 /// The changes of a queue that one effect has recorded, in order.
@@ -60,7 +76,7 @@ pub(super) struct ChangesRecord {
 
 /// The stored form of both a [`StreamEntry`] and a [`QueueChange`].
 ///
-/// A change has exactly one of these: a `dead_letter`, one range in `parked`, or a `removed` position.
+/// A change has exactly one of these: a `dead_letter`, one range in `parked`, a `removed` position, or an `overflow`.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct EntryRecord {
     #[prost(string, tag = "1")]
@@ -73,6 +89,8 @@ pub(super) struct EntryRecord {
     parked: Vec<ParkedRecord>,
     #[prost(message, optional, tag = "5")]
     removed: Option<PositionRecord>,
+    #[prost(message, optional, boxed, tag = "6")]
+    overflow: Option<Box<OverflowRecord>>,
 }
 
 /// The stored form of a [`FailedEvent`].
@@ -139,22 +157,36 @@ impl EntryRecord {
                 record.parked = vec![(*range).into()];
             }
             QueueChange::Removed(position) => record.removed = Some((*position).into()),
+            QueueChange::Overflow(overflow) => record.overflow = Some(Box::new(overflow.into())),
         }
         record
     }
 
     /// The change that this record holds; `None` if its fields fit no known kind of change.
     pub(super) fn into_change(self) -> Option<QueueChange> {
-        let Self { stream, parks, dead_letter, parked, removed } = self;
+        let Self { stream, parks, dead_letter, parked, removed, overflow } = self;
         let stream = StreamName::from_stored(stream);
-        match (dead_letter, &*parked, removed) {
-            (Some(event), [], None) => {
+        match (dead_letter, &*parked, removed, overflow) {
+            (Some(event), [], None, None) => {
                 Some(QueueChange::Failed { stream, parks, event: event.into() })
             }
-            (None, &[range], None) => Some(QueueChange::Parked { stream, range: range.into() }),
-            (None, [], Some(position)) => Some(QueueChange::Removed(position.into())),
+            (None, &[range], None, None) => Some(QueueChange::Parked { stream, range: range.into() }),
+            (None, [], Some(position), None) => Some(QueueChange::Removed(position.into())),
+            (None, [], None, Some(overflow)) => Some(QueueChange::Overflow((*overflow).into())),
             _ => None,
         }
+    }
+}
+
+impl From<&Overflow> for OverflowRecord {
+    fn from(Overflow { id, count, added, since }: &Overflow) -> Self {
+        Self { id: id.clone(), count: *count, added: *added, since_ms: since.as_millis() }
+    }
+}
+
+impl From<OverflowRecord> for Overflow {
+    fn from(OverflowRecord { id, count, added, since_ms }: OverflowRecord) -> Self {
+        Self { id, count, added, since: Timestamp::from_millis(since_ms) }
     }
 }
 
@@ -248,6 +280,7 @@ impl From<&StreamEntry> for EntryRecord {
             dead_letter: entry.dead_letter.as_ref().map(Into::into),
             parked: entry.parked.iter().map(Into::into).collect(),
             removed: None,
+            overflow: None,
         }
     }
 }
