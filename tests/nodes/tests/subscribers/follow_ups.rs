@@ -143,7 +143,10 @@ fn a_follow_up_that_panics_leaves_a_dead_letter_with_both_errors() {
         assert_eq!(marks(&node).await, undeliverable([1]));
         let errors = errors(&node).await;
         assert_eq!(errors.len(), 1);
-        assert!(errors[0].contains("cannot reach") && errors[0].contains("no such invoice"), "{errors:?}");
+        assert!(
+            errors[0].contains("cannot reach") && errors[0].contains("no such invoice"),
+            "{errors:?}"
+        );
     });
 }
 

@@ -1,9 +1,9 @@
 //! More dead letters than `limits.dead_letters`, if they hold up no event.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::Arc;
 
 use catga::prelude::*;
 use catga::status::SubscriberState;
@@ -193,7 +193,10 @@ async fn stored_dead_letters_of_an_overflow_can_be_retried() {
         node.shutdown().await;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/overflowed-letters"), dir.path());
+    copy_dir(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/overflowed-letters"),
+        dir.path(),
+    );
     mailbox.open();
     let node = open(dir.path(), &mailbox).await;
     for id in ids(&node).await {

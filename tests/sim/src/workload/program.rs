@@ -101,9 +101,18 @@ pub(crate) fn add_to(
     if world.has(Feature::Bridges) {
         let broker = &world.broker;
         builder = builder
-            .take(Inbox::new(QUEUE, broker.queue(QUEUE)).command::<ChangeAccount>().ignore_rejection())
+            .take(
+                Inbox::new(QUEUE, broker.queue(QUEUE))
+                    .command::<ChangeAccount>()
+                    .ignore_rejection(),
+            )
             // With ids, a fault of the offsets would go unnoticed.
-            .take(Inbox::new(TOPIC, broker.topic(TOPIC)).command::<ChangeAccount>().ignore_ids().ignore_rejection())
+            .take(
+                Inbox::new(TOPIC, broker.topic(TOPIC))
+                    .command::<ChangeAccount>()
+                    .ignore_ids()
+                    .ignore_rejection(),
+            )
             .publish(Outbox::new(OUTBOX, broker.topic(OUTBOX)).event::<Changed>().from_start());
     }
     builder

@@ -40,7 +40,16 @@ impl<'a> DeliveryAuthor<'a> {
         context: &'a Context,
         name: &'static str,
     ) -> Self {
-        Self { owner, event, context, name, cause: None, has_events: false, guards: None, is_follow_up: false }
+        Self {
+            owner,
+            event,
+            context,
+            name,
+            cause: None,
+            has_events: false,
+            guards: None,
+            is_follow_up: false,
+        }
     }
 
     /// The cause of the events that the subscriber has staged; `None` if it has staged no event.

@@ -144,6 +144,7 @@ async fn stage(
     failed: &FailedEvent,
 ) -> Result<Staged, DeliveryError> {
     let event = owner.commands.streams.tenants.with_owner(event).await?;
-    let staged = handle_with_tx(owner, follow_up, &event, failed.attempts, Rerun::default()).await?;
+    let staged =
+        handle_with_tx(owner, follow_up, &event, failed.attempts, Rerun::default()).await?;
     staged.ok_or_else(|| permanent("it has sent no command"))
 }

@@ -49,10 +49,16 @@ fn a_rejected_message_is_one_dead_letter_until_a_retry_succeeds() {
             let node = builder.take(inbox).start().await.expect("it starts");
             let is_rejected = async || {
                 let errors = errors(&node).await;
-                errors.len() == 1 && errors[0].contains("rejected as") && errors[0].contains("zero is not")
+                errors.len() == 1
+                    && errors[0].contains("rejected as")
+                    && errors[0].contains("zero is not")
             };
             host.sleep(MINUTE).await;
-            assert!(queue.messages().is_empty() && is_rejected().await, "{:?}", errors(&node).await);
+            assert!(
+                queue.messages().is_empty() && is_rejected().await,
+                "{:?}",
+                errors(&node).await
+            );
 
             let id = node.letters().list("", 1).await.expect("listed").items.remove(0).id;
             node.letters().retry(&id).await.expect("requested");

@@ -55,7 +55,9 @@ fn subscriber_pauses_at_its_limits() {
         let letter = shop.letters("notify").await.remove(1);
         let discarded = shop.nodes[0].discard_dead_letter("notify", letter.position, letter.index);
         discarded.await.expect("asked for");
-        shop.cluster.wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2, 3, 4]).await;
+        shop.cluster
+            .wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2, 3, 4])
+            .await;
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 0)).await;
     });
 }

@@ -14,9 +14,9 @@ use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
+use crate::command::sends::SendOrigin;
 use crate::command::sends::ids::check_unused;
 use crate::command::sends::names::{check_replaced, give_owners};
-use crate::command::sends::SendOrigin;
 
 /// Follows the text of a rejection of the kind `Forbidden` or `Unauthenticated`.
 const NO_GRANTS: &str = " (a message has no grants and no credential: see `Inbox::principal`)";
@@ -45,7 +45,11 @@ pub(super) type OnRejection<'a> = &'a (dyn Fn(String) -> Result<Writes, Fault> +
 
 impl MessageEffect<'_> {
     /// Makes one attempt at `command`, and returns the offset of the effect.
-    pub(super) async fn run(self, command: &EncodedCommand, on_rejection: OnRejection<'_>) -> Result<Offset, JoinedError> {
+    pub(super) async fn run(
+        self,
+        command: &EncodedCommand,
+        on_rejection: OnRejection<'_>,
+    ) -> Result<Offset, JoinedError> {
         let entry = self.handlers.catalog.get(&command.name).map_err(Fault::invalid)?;
         if !matches!(entry.handler, Handler::Durable) || self.row_options.is_some() {
             return Ok(self.commit(Some(command)).await?);
@@ -65,7 +69,13 @@ impl MessageEffect<'_> {
             if policy.ignores_rejection {
                 let command = &*command.name;
                 let correlation_id = context.correlation.as_deref();
-                tracing::info!(origin, command, rejection, correlation_id, "the handler rejected a message");
+                tracing::info!(
+                    origin,
+                    command,
+                    rejection,
+                    correlation_id,
+                    "the handler rejected a message"
+                );
                 return Ok(writes);
             }
             writes.append(on_rejection(match &error.code {

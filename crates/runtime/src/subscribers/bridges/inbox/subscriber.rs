@@ -220,7 +220,11 @@ async fn forgetting_writes(
 /// The writes that discard all failed messages of `inbox`, when an operator removes it. Call this only while no node
 /// runs the inbox. If `inbox` names another kind of subscriber, the writes are empty. `streams` has the streams of the
 /// failed messages that are discarded already.
-pub(crate) async fn discard_all(commands: &Commands, inbox: &str, mut streams: BTreeSet<StreamName>) -> Result<Writes, Fault> {
+pub(crate) async fn discard_all(
+    commands: &Commands,
+    inbox: &str,
+    mut streams: BTreeSet<StreamName>,
+) -> Result<Writes, Fault> {
     let journal = &*commands.node.journal;
     let progress = match read_progress(journal, inbox).await {
         Ok(stored) => stored.map(|recorded| recorded.progress).unwrap_or_default(),

@@ -170,7 +170,9 @@ impl EntryRecord {
             (Some(event), [], None, None) => {
                 Some(QueueChange::Failed { stream, parks, event: event.into() })
             }
-            (None, &[range], None, None) => Some(QueueChange::Parked { stream, range: range.into() }),
+            (None, &[range], None, None) => {
+                Some(QueueChange::Parked { stream, range: range.into() })
+            }
             (None, [], Some(position), None) => Some(QueueChange::Removed(position.into())),
             (None, [], None, Some(overflow)) => Some(QueueChange::Overflow((*overflow).into())),
             _ => None,
