@@ -172,6 +172,26 @@ fn an_outage_of_the_node_uses_up_no_attempt() {
 }
 
 #[test]
+fn an_overload_of_the_node_uses_up_no_attempt_until_the_retry_period_ends() {
+    for (minutes, answer) in [(9, "a"), (11, "gave up")] {
+        run(1, async |host| {
+            let function = function!(|saga, partner, _| {
+                let overload = |_| Fault::no_room("the node is full").into();
+                let call = || async { partner.call("a").await.map_err(overload) };
+                let reply: Reply = saga.run("a", call).retry(Retry::new(2, SECOND)).await;
+                reply.or_else(|_| ok("gave up"))
+            });
+            let app = TestApp::start(&host, function).await;
+            app.partner.fail_only(&["a"]);
+            app.begin().await;
+            app.pass(minutes * MINUTE).await;
+            app.partner.fail_only(&[]);
+            assert_eq!(app.answer().await, ok(answer));
+        });
+    }
+}
+
+#[test]
 fn the_wait_for_a_turn_at_a_guard_uses_up_no_attempt() {
     static GUARD: OnceLock<Outside<Failure<Refused>>> = OnceLock::new();
     run(1, async |host| {

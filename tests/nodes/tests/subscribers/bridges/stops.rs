@@ -2,8 +2,10 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use catga::admin::Pausable;
 use catga::bridges::{Inbox, MemoryBroker, MemoryTopic, Outbox, Queue, Source};
 use catga::host::{BoxFuture, Host};
 use catga::prelude::*;
@@ -192,5 +194,45 @@ fn an_inbox_does_not_wait_after_its_last_attempt() {
         let node = builder.take(Inbox::new(IN, topic).command::<Book>()).start().await;
         host.sleep(Duration::from_secs(70)).await;
         assert_eq!(numbers(&node.expect("it starts")).await, [2]);
+    });
+}
+
+#[test]
+fn a_pause_restarts_the_retry_period_of_an_inbox() {
+    catga_testkit::run(4, async |host| {
+        let topic = topic_of([]);
+        let mut limits = Limits::default();
+        limits.retry_period = Duration::from_mins(5);
+        topic.push(message("1", &Book { note: "busy".to_owned(), ..book("a", 1) }));
+        let builder = ledger().host(host.clone()).limits(limits);
+        let node = builder.take(Inbox::new(IN, topic).command::<Book>()).start().await;
+        let node = node.expect("it starts");
+        host.sleep(Duration::from_mins(1)).await;
+        node.pauses().pause(Pausable::Subscriber, IN, "ann", "an outage").await.expect("paused");
+        host.sleep(Duration::from_mins(10)).await;
+        node.pauses().resume(Pausable::Subscriber, IN).await.expect("resumed");
+        for (minutes, letters) in [(4, 0), (2, 1)] {
+            host.sleep(Duration::from_mins(minutes)).await;
+            assert_eq!(node.dead_letters(IN).await.expect("listed").len(), letters);
+        }
+    });
+}
+
+#[test]
+fn an_outbox_waits_as_long_as_the_fault_of_its_mapping_asks() {
+    catga_testkit::run(4, async |host| {
+        let calls = Arc::new(AtomicU32::new(0));
+        let counted = calls.clone();
+        let events = MemoryBroker::new().topic("events");
+        let outbox = Outbox::new(OUT, events).map(move |_: &Booked, _| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            let fault = Fault::new(FaultCode::Overloaded, "not now");
+            Err(fault.with_retry_after(Duration::from_mins(1)).into())
+        });
+        let node = ledger().host(host.clone()).publish(outbox.from_start()).start().await;
+        let node = node.expect("it starts");
+        node.send(book("a", 1)).await.expect("booked");
+        host.sleep(Duration::from_secs(90)).await;
+        assert_eq!(calls.load(Ordering::Relaxed), 2);
     });
 }
