@@ -85,7 +85,10 @@ limits! {
     sends_running: usize = positive("256", above_zero), "The most jobs that run at once";
     /// A saga that waits for a timer, an event, a child or a retry does not count. Each command has a reserve, as for
     /// `sends_running`.
-    sagas_running: usize = positive("4096", above_zero), "The most sagas that run steps at once";
+    sagas_running: usize = positive("4096", above_zero), "The most sagas that run at once";
+    /// It counts the calls of `saga.run` and the commands without a `Tx`. A step stops counting once it waits for a saga
+    /// or sends a command to another application. Each command has a reserve, as for `sends_running`.
+    steps_running: usize = positive("256", above_zero), "The most steps of sagas that run at once";
     /// `within` replaces it for a step.
     attempt_timeout: Duration = time("5m", above_zero), "The timeout of one attempt at a delivery, or at a job or step without a `Tx`";
     stall_wait: Duration = time("30s", above_zero), "How long background work may be due without progress";
