@@ -116,7 +116,7 @@ fn an_unauthenticated_send_is_a_finding() {
 }
 
 #[test]
-fn a_forbidden_inbox_message_is_a_finding() {
+fn a_forbidden_inbox_message_is_a_dead_letter_that_says_why() {
     run(1, async |host| {
         let with_inbox = |builder| {
             let queue = MemoryBroker::new().queue("credits");
@@ -125,7 +125,8 @@ fn a_forbidden_inbox_message_is_a_finding() {
         };
         let app = TestApp::start_with(&host, NO_SAGA, with_inbox).await;
         app.pass(MINUTE).await;
-        assert!(app.finds("send-forbidden"));
+        let letters = app.node().letters().list("", 9).await.expect("listed").items;
+        assert!(letters[0].error.contains("a message has no grants"), "{letters:?}");
     });
 }
 
