@@ -33,6 +33,8 @@ pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
         Failpoint::BucketWithoutErasures,
         Failpoint::IndexKeepsFormerEntries,
         Failpoint::FailureEventApart,
+        Failpoint::RejectedSendVanishes,
+        Failpoint::FollowUpApart,
         Failpoint::OwnerUnchecked,
         Failpoint::EventReadInPart,
     ]);
@@ -155,6 +157,8 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
         Failpoint::FailureEventApart => {
             "the failure event of a send is recorded in a second effect, after its dead letter"
         }
+        Failpoint::RejectedSendVanishes => "a rejected send is removed without a dead letter",
+        Failpoint::FollowUpApart => "the follow-up of a send is recorded in a second effect",
         Failpoint::ForgetsBeforeViews => "events are forgotten before a view has stored them",
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",
         Failpoint::PausedSagaUnreported => "a paused saga is no finding",

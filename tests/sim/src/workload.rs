@@ -5,6 +5,7 @@
 //! invariants compare these with each other and with what the nodes show.
 
 pub(crate) mod accounts;
+pub(crate) mod charges;
 pub(crate) mod coverage;
 pub(crate) mod database;
 pub(crate) mod exports;

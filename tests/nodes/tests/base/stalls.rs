@@ -184,15 +184,14 @@ fn a_delivery_that_keeps_conflicting_lets_other_streams_pass() {
 }
 
 #[test]
-fn a_rejected_occurrence_is_a_finding_until_one_succeeds() {
+fn the_rejected_saga_of_an_occurrence_is_a_finding_until_one_succeeds() {
     let schedules = |builder: Builder| {
-        let builder = builder.schedule("send", "* * * * *", || Job(Does::Reject));
         let builder = builder.schedule("good", "* * * * *", || Job(Does::Succeed));
         builder.schedule("saga", "* * * * *", || Flow(As::Step, Does::Reject))
     };
     with(schedules, async |node, shared| {
         wait_until_passed(70).await;
-        assert_eq!(codes(node), ["schedule-rejected"; 2]);
+        assert_eq!(codes(node), ["schedule-rejected"]);
         shared.is_open.store(true, Relaxed);
         wait_until_passed(70).await;
         assert_eq!(codes(node), [""; 0]);

@@ -91,6 +91,7 @@ fn golden() -> Vec<PathBuf> {
         "copy-start",
         "ended-sends",
         "event-imports",
+        "follow-ups",
         "going-back",
         "hand-over",
         "handed-over-keys",

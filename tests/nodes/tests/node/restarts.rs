@@ -91,7 +91,6 @@ struct Court(Arc<Shared>, View<Fees>);
 impl Court {
     async fn file(&self, File(case): File, tx: &mut Tx) -> Answer<(), Closed> {
         match case {
-            Case::Rejected => return Err(Closed::Closed.into()),
             Case::Busy => {
                 self.0.count.fetch_add(1, Relaxed);
                 let fault = Fault::new(FaultCode::DependencyUnavailable, "not now");
@@ -113,6 +112,7 @@ impl Court {
     async fn review(&self, Review(case): Review, saga: &Saga) -> Answer<()> {
         match case {
             Case::HangsInStep => saga.send(Hang {}).await,
+            Case::Rejected => Err(Fault::invalid("it is closed").into()),
             _ => saga.run("read", || async { Ok(()) }).await,
         }
     }
@@ -173,7 +173,7 @@ fn the_findings_of_schedules_outlast_a_restart() {
                 std::panic::resume_unwind(Box::new("no command"))
             });
             let builder = Catga::builder()
-                .schedule("rejected", "* * * * *", || File(Case::Rejected))
+                .schedule("rejected", "* * * * *", || Review(Case::Rejected))
                 .schedule_with(skipped.missed(Missed::All));
             let (node, _) = start(&host, builder).await;
             pass(&node, seconds).await;

@@ -6,6 +6,8 @@ mod golden;
 mod golden_policies;
 mod keys;
 mod limits;
+mod or_else;
+mod or_else_remote;
 mod policies;
 mod schedules;
 mod states;

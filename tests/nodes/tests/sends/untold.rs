@@ -92,24 +92,25 @@ fn a_context_keeps_the_key_that_was_set_before_it() {
 }
 
 #[test]
-fn a_forbidden_send_is_a_finding() {
+fn the_dead_letter_of_a_forbidden_send_says_that_a_job_has_no_grants() {
     let sends: [fn(&mut Tx); 3] =
-        [|tx| _ = tx.send(Refund {}), |tx| _ = tx.send(Credit {}), |tx| _ = tx.send(Recall {})];
-    for (number, send) in sends.into_iter().enumerate() {
+        [|tx| _ = tx.send(Refund {}), |tx| _ = tx.send(Credit {}), |tx| _ = tx.send(Withdraw {})];
+    for send in sends {
         run(1, async |host| {
             let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
             app.transact(send).await.expect("sent");
             app.pass(SECOND).await;
-            assert!(app.finds("send-forbidden"), "{number}");
+            let letters = app.node().letters().list("", 10).await.expect("listed").items;
+            assert!(letters[0].error.contains("a job has no grants"), "{letters:?}");
         });
     }
 }
 
 #[test]
-fn an_unauthenticated_send_is_a_finding() {
+fn a_forbidden_saga_that_a_send_has_begun_is_a_finding() {
     run(1, async |host| {
         let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
-        app.transact(|tx| _ = tx.send(Withdraw {})).await.expect("sent");
+        app.transact(|tx| _ = tx.send(Recall {})).await.expect("sent");
         app.pass(SECOND).await;
         assert!(app.finds("send-forbidden"));
     });

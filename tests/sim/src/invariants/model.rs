@@ -178,6 +178,7 @@ fn token_of(what: &Happened) -> Option<u64> {
         | Happened::Handled(_)
         | Happened::Progressed(_)
         | Happened::Reacted(_)
+        | Happened::ChargeStepped(_)
         | Happened::Used(_)
         | Happened::Granted { .. }
         | Happened::Explained

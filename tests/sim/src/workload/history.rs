@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
+use super::charges::ChargeStepped;
 use super::exports::reactions::Reacted;
 use super::exports::{Order, Progress, Progressed};
 use super::fulfilment::messages::Recorded;
@@ -43,6 +44,7 @@ pub(crate) enum Happened {
     Handled(Handled),
     Progressed(Progressed),
     Reacted(Reacted),
+    ChargeStepped(ChargeStepped),
     Used(Used),
     /// A refund, as either release has recorded it.
     Granted {
@@ -206,6 +208,7 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Handled::NAME, _) => Happened::Handled(payload(event)),
         (Progressed::NAME, _) => Happened::Progressed(payload(event)),
         (Reacted::NAME, _) => Happened::Reacted(payload(event)),
+        (ChargeStepped::NAME, _) => Happened::ChargeStepped(payload(event)),
         (Used::NAME, _) => Happened::Used(payload(event)),
         (Granted::NAME, _) => {
             let AnyGranted { ticket, cents, memo } = payload(event);

@@ -7,6 +7,7 @@ use catga::bridges::{Inbox, Outbox};
 use catga::{Builder, Limits, RootKeys};
 
 use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
+use super::charges::Charges;
 use super::database::Database;
 use super::exports::{Exports, reactions};
 use super::features::Feature;
@@ -87,6 +88,7 @@ pub(crate) fn add_to(
     if world.has(Feature::Retries) {
         let exports = Exports { world: Arc::clone(world), release };
         builder = reactions::add_to(builder.service(|_| exports), world, release);
+        builder = builder.service(|_| Charges);
     }
     if world.has(Feature::Leases) {
         let printer = Printer(Arc::clone(world));

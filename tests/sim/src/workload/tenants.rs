@@ -5,6 +5,7 @@
 use catga::{Builder, Context};
 use catga_core::{CurrentCall, CurrentCallScope};
 
+use super::charges::ChargeLog;
 use super::exports::ExportLog;
 use super::exports::reactions::Amendment;
 use super::fulfilment::messages::Ledger;
@@ -21,6 +22,7 @@ pub(super) fn declare(builder: Builder) -> Builder {
     builder
         .separate_tenants()
         .shared_by_tenants::<Amendment>()
+        .shared_by_tenants::<ChargeLog>()
         .shared_by_tenants::<Claim>()
         .shared_by_tenants::<ExportLog>()
         .shared_by_tenants::<Ledger>()

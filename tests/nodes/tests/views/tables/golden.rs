@@ -4,7 +4,7 @@
 
 use catga::DataDir;
 use catga_tests::copy_dir;
-use catga_tests::shop::{CancelOrder, shop};
+use catga_tests::shop::shop;
 
 use super::*;
 
@@ -56,6 +56,20 @@ async fn data_of_this_build_is_readable() {
     check(&path).await;
 }
 
+/// A saga that fails.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "golden.audit")]
+struct Audit {}
+
+struct Auditor;
+
+#[service]
+impl Auditor {
+    async fn audit(&self, _cmd: Audit, _saga: &Saga) -> Answer<()> {
+        Err(Fault::invalid("the books are missing").into())
+    }
+}
+
 /// Starts a node that lists one parked effect, and whose schedules never succeed.
 async fn start_troubled(dir: &Path, cron: &str) -> Node {
     let mut limits = catga::Limits::default();
@@ -63,7 +77,8 @@ async fn start_troubled(dir: &Path, cron: &str) -> Node {
     let skipped = catga::Schedule::new("skipped", cron, |_| -> Sell { panic!("no command") });
     let builder = shop()
         .service(|n| Shop::<SalesV2> { sales: n.table(), in_memory: n.projection() })
-        .schedule("rejected", cron, || CancelOrder { id: Uuid::nil().into() })
+        .service(|_| Auditor)
+        .schedule("rejected", cron, || Audit {})
         .schedule_with(skipped.missed(catga::Missed::All));
     let builder = builder.name("golden").limits(limits);
     let node =

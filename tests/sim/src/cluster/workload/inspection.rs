@@ -18,7 +18,7 @@ use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, ParcelWork, SERVE_WAIT, check_appends, check_delivery_order,
-    check_failures, check_history_of, check_model, check_no_secret, check_order, check_people,
+    check_failures, check_follow_ups, missing_end_of_charge, check_history_of, check_model, check_no_secret, check_order, check_people,
     check_refunds, check_refusals, check_repeated, check_steps, check_tenants, check_tickets,
     check_timers, check_views, missing_booking, missing_delivery, missing_effect, missing_reaction,
     missing_receipt, missing_reminder, open_work, unexplained_finding,
@@ -117,6 +117,7 @@ impl Inspection<'_> {
                 self.until_ok(|| exports::pending_statuses(self.run)).await?;
             }
             check_failures(world)?;
+            check_follow_ups(world)?;
         }
         simulation.oracle.verdict()
     }
@@ -190,7 +191,7 @@ impl Inspection<'_> {
         }
         drop(history);
         if world.has(Feature::Retries)
-            && let Some(missing) = missing_reaction(world)
+            && let Some(missing) = missing_reaction(world).or_else(|| missing_end_of_charge(world))
         {
             return Err(missing);
         }

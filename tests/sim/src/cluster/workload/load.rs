@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all, join3, join5};
 use super::backups::{self, MadeBackup};
 use super::{WorkloadRun, contention, listings};
 use crate::invariants::{AnsweredAppend, check_locker, check_refund};
-use crate::workload::exports;
+use crate::workload::{charges, exports};
 use crate::workload::features::{Feature, Features};
 use crate::workload::fulfilment::client::{AnsweredOrder, FulfilmentClient};
 use crate::workload::leases::Contender;
@@ -127,7 +127,8 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         let mut rng = rng.fork();
         Box::pin(async move {
             host.sleep(ticks.mul_f64(rng.f64())).await;
-            exports::client::run(number, nodes, world, rng).await;
+            let charge = charges::order(number, nodes, rng.fork());
+            join(charge, exports::client::run(number, nodes, world, rng)).await;
         })
     });
     let sends = join(alarms, join_all(exports));

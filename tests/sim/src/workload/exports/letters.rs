@@ -7,10 +7,11 @@ use super::reactions::{ANNOUNCE, Apologize, FIRST_ATTEMPTS, export_of_send};
 use super::{Fate, OUT_OF_ORDER, Progressed};
 use crate::Invariant;
 use crate::invariants::ExportHistory;
+use crate::workload::charges;
 use crate::workload::coverage::Case;
 use crate::workload::world::World;
 
-/// Retries or discards the dead letters among the exports and the apologies.
+/// Retries or discards the dead letters among the exports, the apologies and the charges.
 pub(crate) async fn settle_sends(node: &Node, world: &World) -> Result<(), Fault> {
     for send in node.sends().dead_letters("", 100).await?.items {
         if let Some(number) = export_of_send(&send.name) {
@@ -29,6 +30,7 @@ pub(crate) async fn settle_sends(node: &Node, world: &World) -> Result<(), Fault
                 continue;
             }
         } else if send.command != <Apologize as catga::Message>::NAME {
+            charges::settle(node, world, &send).await?;
             continue;
         }
         node.sends().discard_version(&send.name, send.version).await?;

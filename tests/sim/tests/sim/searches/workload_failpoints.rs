@@ -64,6 +64,8 @@ searches! {
     detects_pass_outlives_restore: PassOutlivesRestore violates Durability;
     detects_bucket_without_erasures: BucketWithoutErasures violates Completion;
     detects_failure_event_apart: FailureEventApart violates Reads;
+    detects_rejected_send_vanishes: RejectedSendVanishes violates Completion;
+    detects_follow_up_apart: FollowUpApart violates Completion;
     detects_owner_unchecked: OwnerUnchecked violates Tenants;
     detects_event_read_in_part: EventReadInPart violates WholeValues;
 }
