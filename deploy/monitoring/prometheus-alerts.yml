@@ -165,7 +165,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaNeedsProgrammer
-        expr: max without (instance, pod) (catga_findings{code=~"check-panicked|cookie-lost|projection-large|sagas-large|schedule-skipped|send-forbidden|table-writes-outside|view-unproven"}) > 0
+        expr: max without (instance, pod) (catga_findings{code=~"check-panicked|cookie-lost|projection-large|sagas-large|schedule-skipped|table-writes-outside|view-unproven"}) > 0
         keep_firing_for: 5m
         for: 3m
         labels:
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has the health warning {{ $labels.code }}. `catga status` says where and why."
       - alert: CatgaOtherFinding
-        expr: max without (instance, pod) (catga_findings{code!~"draining|journal-stopped|journal-unavailable|node-behind|node-superseded|release-outdated|disk-space-low|journal-degraded|member-unreachable|projection-stopped|requests-failing|sagas-paused|sagas-stuck|subscriber-paused|table-stopped|backups-failing|backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|downtime-not-counted|event-schema-held|forgetting-overdue|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|memory-low|nearly-full|rehearsal-failed|restored-jobs-held|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-without-owner|table-dead-letters|table-slow|traces-off|view-incomplete|work-failing|work-not-started|work-paused|work-stalled|module-degraded|spans-dropped|view-refolding|check-panicked|cookie-lost|projection-large|sagas-large|schedule-skipped|send-forbidden|table-writes-outside|view-unproven"}) > 0
+        expr: max without (instance, pod) (catga_findings{code!~"draining|journal-stopped|journal-unavailable|node-behind|node-superseded|release-outdated|disk-space-low|journal-degraded|member-unreachable|projection-stopped|requests-failing|sagas-paused|sagas-stuck|subscriber-paused|table-stopped|backups-failing|backups-unusable|breaker-open|calls-waiting|certificate-expiring|certificate-refused|checkpoint-failing|clock-differs|credentials-unreadable|cursor-unwritten|dead-letters|delivery-failing|downtime-not-counted|event-schema-held|forgetting-overdue|handler-missing|https-files-refused|import-mismatch|import-restarted|import-restored|import-several-journals|jobs-held|lease-time-long|memory-low|nearly-full|rehearsal-failed|restored-jobs-held|saga-missing|schedule-overdue|schedule-rejected|schedules-unknown|sends-dead|sends-failing|sent-saga-failed|steps-failing|subscriber-without-owner|table-dead-letters|table-slow|traces-off|view-incomplete|work-failing|work-not-started|work-paused|work-stalled|module-degraded|spans-dropped|view-refolding|check-panicked|cookie-lost|projection-large|sagas-large|schedule-skipped|table-writes-outside|view-unproven"}) > 0
         keep_firing_for: 5m
         for: 3m
         labels:

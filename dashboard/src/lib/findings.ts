@@ -67,7 +67,6 @@ export const FINDINGS = [
   { code: "projection-large", class: "needs-programmer", severity: "warning", title: "The projection {projection} is large" },
   { code: "sagas-large", class: "needs-programmer", severity: "warning", title: "Sagas approach the limits of a run" },
   { code: "schedule-skipped", class: "needs-programmer", severity: "warning", title: "A schedule has skipped an occurrence" },
-  { code: "send-forbidden", class: "needs-programmer", severity: "warning", title: "A job was forbidden" },
   { code: "table-writes-outside", class: "needs-programmer", severity: "warning", title: "A fold writes a table of another program" },
   { code: "view-unproven", class: "needs-programmer", severity: "warning", title: "A read model may be wrong on {node}" },
 ] as const;

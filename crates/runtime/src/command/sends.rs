@@ -21,13 +21,11 @@
 //! - [`names`] checks the named sends that a transaction replaces or removes.
 //! - [`count`] estimates the number of sends, for their limit.
 //! - [`served`] remembers the sends whose status a route serves.
-//! - [`forbidden`] reports a send that is dropped because it was rejected as `Forbidden`.
 
 mod cause;
 mod chain;
 mod count;
 mod current_job;
-mod forbidden;
 mod got_events;
 pub(crate) mod ids;
 pub(crate) mod names;
@@ -41,7 +39,6 @@ pub(crate) use self::cause::Cause;
 pub(crate) use self::chain::Chain;
 pub(crate) use self::count::SendCount;
 pub(crate) use self::current_job::{CurrentJob, cause_of_call};
-pub(crate) use self::forbidden::report_forbidden;
 pub(crate) use self::got_events::GotEvents;
 pub(crate) use self::passed_cause::PassedCause;
 pub(crate) use self::remote_cause::{CauseOfJob, EarlierEvent, RemoteCause};

@@ -27,14 +27,8 @@ enum Case {
     Busy,
 }
 
-#[derive(Debug, DomainError, Serialize, Deserialize, thiserror::Error)]
-enum Closed {
-    #[error("it is closed")]
-    Closed,
-}
-
 #[derive(Command, Serialize, Deserialize)]
-#[command(name = "file", error = Closed)]
+#[command(name = "file")]
 struct File(Case);
 
 #[derive(Command, Serialize, Deserialize)]
@@ -89,7 +83,7 @@ struct Court(Arc<Shared>, View<Fees>);
 
 #[service]
 impl Court {
-    async fn file(&self, File(case): File, tx: &mut Tx) -> Answer<(), Closed> {
+    async fn file(&self, File(case): File, tx: &mut Tx) -> Answer<()> {
         match case {
             Case::Busy => {
                 self.0.count.fetch_add(1, Relaxed);

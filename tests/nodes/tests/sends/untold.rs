@@ -112,7 +112,7 @@ fn a_forbidden_saga_that_a_send_has_begun_is_a_finding() {
         let app = TestApp::start_with(&host, NO_SAGA, with_shop).await;
         app.transact(|tx| _ = tx.send(Recall {})).await.expect("sent");
         app.pass(SECOND).await;
-        assert!(app.finds("send-forbidden"));
+        assert!(app.finds("sent-saga-failed"));
     });
 }
 

@@ -157,8 +157,8 @@ fn codes_are_distinct_and_titles_use_only_their_parameters() {
 
 #[test]
 fn a_finding_follows_its_declaration() {
-    let finding = FindingCode::SendForbidden.finding("");
-    assert_eq!((finding.code, finding.class), ("send-forbidden", FindingClass::NeedsProgrammer));
+    let finding = FindingCode::ScheduleSkipped.finding("");
+    assert_eq!((finding.code, finding.class), ("schedule-skipped", FindingClass::NeedsProgrammer));
     assert!(!finding.is_blocking && FindingCode::Draining.finding("").is_blocking);
     assert!(FindingCode::is_public("import-mismatch", "application"));
     assert!(!FindingCode::is_public("import-mismatch", "message"));

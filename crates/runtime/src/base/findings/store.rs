@@ -116,10 +116,10 @@ mod tests {
     async fn a_finding_lasts_as_long_as_its_declaration_says() {
         let store = FindingStore::new(Arc::new(TokioHost::current()));
         assert!(store.raise(FindingCode::RehearsalFailed.finding("cause")));
-        assert!(store.raise(FindingCode::SendForbidden.finding("a").with("command", "a")));
-        assert!(store.raise(FindingCode::SendForbidden.finding("b").with("command", "b")));
+        assert!(store.raise(FindingCode::SentSagaFailed.finding("a").with("command", "a")));
+        assert!(store.raise(FindingCode::SentSagaFailed.finding("b").with("command", "b")));
         advance(DAY / 2).await;
-        assert!(!store.raise(FindingCode::SendForbidden.finding("a again").with("command", "a")));
+        assert!(!store.raise(FindingCode::SentSagaFailed.finding("a again").with("command", "a")));
         assert_eq!(messages(&store), ["cause", "a again", "b"]);
         advance(DAY / 2).await;
         assert_eq!(messages(&store), ["cause", "a again"]);

@@ -127,7 +127,7 @@ findings! {
         SagaMissing = "saga-missing" (), Cause, "No node has the code of a saga";
         /// An [occurrence](../reference/schedule-rules.md#occurrences) is overdue.
         ScheduleOverdue = "schedule-overdue" (schedule), Cause, "The schedule {schedule} is overdue";
-        /// Its last [occurrence](../reference/schedule-rules.md#occurrences) was rejected, or its saga has failed.
+        /// The saga of its last [occurrence](../reference/schedule-rules.md#occurrences) has not succeeded.
         ScheduleRejected = "schedule-rejected" (schedule), Cause, "The last occurrence of a schedule has failed";
         /// The journal has [schedules](operating-sagas.md#health) that the leader lacks.
         SchedulesUnknown = "schedules-unknown" (), Cause, "The leader lacks some schedules";
@@ -135,7 +135,7 @@ findings! {
         SendsDead = "sends-dead" (), Cause, "Jobs are dead letters";
         /// [Jobs](operating-sagas.md#health) keep failing.
         SendsFailing = "sends-failing" (), Cause, "Jobs keep failing";
-        /// A saga that a job or an inbox began has ended with a fault, or at its deadline. The log names each one.
+        /// A saga that a job or an inbox began has ended with a fault, as forbidden, or at its deadline. The log names each one.
         SentSagaFailed = "sent-saga-failed" (pub command), Day, "A background saga of {command} has failed";
         /// [Steps of sagas](operating-sagas.md#health) keep failing.
         StepsFailing = "steps-failing" (), Cause, "Steps of sagas keep failing";
@@ -188,8 +188,6 @@ findings! {
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
         /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
-        /// A job, its saga or an inbox message was rejected as `Forbidden` or `Unauthenticated`. No caller sees that.
-        SendForbidden = "send-forbidden" (command), Day, "A job was forbidden";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.
         TableWritesOutside = "table-writes-outside" (table), Process, "A fold writes a table of another program";

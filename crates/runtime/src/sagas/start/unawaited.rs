@@ -11,7 +11,6 @@ use crate::base::stored_texts::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
 use crate::command::sends::ids::SagaParts;
-use crate::command::sends::report_forbidden;
 use crate::sagas::records::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use crate::sagas::records::id::SagaId;
 use crate::sagas::records::instance::Instance;
@@ -67,10 +66,7 @@ pub(crate) async fn report(node: &NodeContext, id: &SagaId, failed: Failed) -> R
         && (began.events_from.is_some() || is_sent_by_application(id))
     {
         let how = match failed {
-            Failed::Forbidden => {
-                report_forbidden(node, &began.input.name);
-                return Ok(());
-            }
+            Failed::Forbidden => "as `Forbidden` or `Unauthenticated` (a job has no grants)",
             Failed::ByFault => "by a fault",
             Failed::UntilDeadline => "until its deadline",
             Failed::IfChildren(children) => {
