@@ -170,7 +170,8 @@ fn a_follow_up_that_fails_is_a_dead_letter_of_its_own() {
     run(1, async |host| {
         let server = MailServer::up(&host);
         let node = builder(&server).start().await.expect("it starts");
-        let follow_up = |tx: &mut Tx| _ = tx.send(mail(REJECTED)).or_else(Book { invoice: REJECTED });
+        let follow_up =
+            |tx: &mut Tx| _ = tx.send(mail(REJECTED)).or_else(Book { invoice: REJECTED });
         server.transact(&node, follow_up).await.expect("sent");
         host.sleep(MINUTE).await;
         let letters = node.letters().list("", 10).await.expect("listed").items;
@@ -299,7 +300,8 @@ impl TextMarker {
 fn the_rehearsal_of_a_release_finds_a_follow_up_that_it_cannot_run() {
     run(1, async |host| {
         let mut app = TestApp::start_with(&host, NO_SAGA, |it| it.service(|_| Marker)).await;
-        let sent = app.transact(|tx| _ = tx.send(office::tell("a")).after(HOUR).or_else(MarkFailed(1)));
+        let sent =
+            app.transact(|tx| _ = tx.send(office::tell("a")).after(HOUR).or_else(MarkFailed(1)));
         sent.await.expect("sent");
         app.power_cut().await;
         let releases: [(fn(Builder) -> Builder, _); 3] = [

@@ -54,7 +54,8 @@ impl Applications {
     async fn start(server: &Arc<MailServer>, order: fn(&mut Tx)) -> Self {
         let host = server.host.clone();
         let calls = MemoryCalls::new();
-        let export = Export::new().contract::<InvoicesApi>().caller("desk").over(calls.of("invoices"));
+        let export =
+            Export::new().contract::<InvoicesApi>().caller("desk").over(calls.of("invoices"));
         let invoices = server.builder().service(|_| Collector).export(export);
         let invoices = Box::pin(invoices.start()).await.expect("it starts");
         let import = Import::new("invoices", calls.of("desk")).contract::<InvoicesApi>();

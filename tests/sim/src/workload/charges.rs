@@ -93,7 +93,8 @@ impl Charges {
     async fn order(&self, order: OrderCharge, tx: &mut Tx) -> Answer<()> {
         let number = order.number;
         tx.append(ChargeStepped { number, step: ChargeStep::Ordered });
-        let send = if order.has_tx { tx.send(BookCharge(order)) } else { tx.send(PostCharge(order)) };
+        let send =
+            if order.has_tx { tx.send(BookCharge(order)) } else { tx.send(PostCharge(order)) };
         let mut send = send.named(&(SEND, number)).retry(TWICE);
         if order.fate == Fate::Expires {
             send = send.retry(ENDLESS).expires_after(EXPIRY);

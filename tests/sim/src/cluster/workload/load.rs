@@ -9,7 +9,6 @@ use futures_util::future::{join, join_all, join3, join5};
 use super::backups::{self, MadeBackup};
 use super::{WorkloadRun, contention, listings};
 use crate::invariants::{AnsweredAppend, check_locker, check_refund};
-use crate::workload::{charges, exports};
 use crate::workload::features::{Feature, Features};
 use crate::workload::fulfilment::client::{AnsweredOrder, FulfilmentClient};
 use crate::workload::leases::Contender;
@@ -19,6 +18,7 @@ use crate::workload::passes::IssuedPass;
 use crate::workload::pauses::pause_each;
 use crate::workload::requests::{Request, Response};
 use crate::workload::tenants::TENANTS;
+use crate::workload::{charges, exports};
 
 /// The average time between two orders, two alarms, and two requests that move parcels.
 const ORDER_INTERVAL_MS: u64 = 200;
