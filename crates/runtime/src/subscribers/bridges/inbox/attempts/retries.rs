@@ -6,7 +6,6 @@ use std::time::Duration;
 use catga_core::{Fault, FaultCode, FaultKind};
 
 use super::{Arrival, PendingMessage};
-use crate::Pausable;
 use crate::base::job_error::{JobError, JobErrorKind};
 use crate::base::race::race;
 use crate::base::supervisor::Attempt;
@@ -57,10 +56,7 @@ impl MessageRetries {
         let inbox = &intake.target.inbox;
         let host = intake.host();
         let now = host.now();
-        let unpaused_for =
-            commands.pauses.unpaused_for(Pausable::Subscriber, inbox.name, host.wall_ms());
-        let policy = Policy::new(WorkClass::Bridge, inbox.policy.retry, &commands.node.limits)
-            .after_pause(unpaused_for);
+        let policy = Policy::new(WorkClass::Bridge, inbox.policy.retry, &commands.node.limits);
         let kind = if retried.is_skipped() { JobErrorKind::Permanent } else { error.kind };
         let wait = match decide(&policy, &mut self.tally, kind, error.hints(), now, host.random()) {
             Next::Postponed(wait) => {
