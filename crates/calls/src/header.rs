@@ -35,6 +35,8 @@ pub const JOB_SINCE: &str = "Catga-Job-Since";
 pub const SENDER: &str = "Catga-Sender";
 /// How many attempts at a job have failed, if any have.
 pub const FAILED_ATTEMPTS: &str = "Catga-Failed-Attempts";
+/// The time of the occurrence for which a schedule runs a job, in milliseconds since 1970.
+pub const OCCURRENCE: &str = "Catga-Occurrence";
 /// Makes the request of a job a withdrawal, with the value `true`. It needs no body. The answer is that of the job, or
 /// the problem `withdrawn`.
 pub const WITHDRAW: &str = "Catga-Withdraw";

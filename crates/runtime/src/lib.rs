@@ -133,8 +133,10 @@ pub use sagas::{
 pub use scheduler::listing::Listing;
 #[doc(hidden)]
 pub use sends::ServedState;
+#[doc(hidden)]
+pub use sends::check_schedule;
 pub use sends::schedules::{Schedule, ScheduleStatus};
-pub use sends::{Progress, ProgressReporter, SendState, SendStatus, Sends};
+pub use sends::{Progress, ProgressReporter, SendSchedule, SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]

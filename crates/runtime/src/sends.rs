@@ -33,7 +33,8 @@
 //!
 //! Features that are built on sends:
 //!
-//! - [`schedules`] makes a send at each time of a cron expression.
+//! - [`schedules`] makes a send at each time of a cron expression of the builder.
+//! - [`recurring`] has the schedules of handlers, each of which is one send that recurs.
 //! - [`kept_status`] keeps the result of a send after its end, and [`state`] returns it to the program.
 //! - [`progress`] records how far a running attempt is.
 //! - [`follow_up`] checks and sends the command of `or_else`.
@@ -59,6 +60,7 @@ mod part;
 mod policy;
 pub(crate) mod progress;
 mod record;
+mod recurring;
 mod remote;
 mod runtime;
 mod saga_start;
@@ -72,6 +74,7 @@ pub use self::handle::{SendStatus, Sends};
 pub(crate) use self::job::SendJob;
 pub use self::progress::{Progress, ProgressReporter};
 pub(crate) use self::record::{PREFIX, SendRecord, key};
+pub use self::recurring::{SendSchedule, check_schedule};
 pub(crate) use self::runtime::SendRuntime;
 pub(crate) use self::staging::stage;
 pub use self::state::{SendState, ServedState};

@@ -159,6 +159,13 @@ impl Given {
         self
     }
 
+    /// Runs the command as the [occurrence](catga_core::Context::occurrence) of a schedule at `time`.
+    #[must_use]
+    pub fn occurrence(mut self, time: Timestamp) -> Self {
+        self.context.occurrence_ms = time.as_millis();
+        self
+    }
+
     /// Sets the caller.
     #[must_use]
     pub fn principal(mut self, principal: impl Into<Arc<str>>) -> Self {

@@ -193,6 +193,9 @@ impl JobCall {
         request.headers.set(header::KEY, key);
         request.headers.set(header::JOB_SINCE, job.since_ms);
         self.receipt.set_header(calls.journal(), &mut request.headers);
+        if context.occurrence_ms > 0 {
+            request.headers.set(header::OCCURRENCE, context.occurrence_ms);
+        }
         if context.failed_attempts > 0 {
             request.headers.set(header::FAILED_ATTEMPTS, context.failed_attempts);
         }

@@ -215,6 +215,8 @@ fn read_context(headers: &Headers) -> Result<Context, Fault> {
     let failed_attempts =
         parsed(headers, header::FAILED_ATTEMPTS, "a number", |text| text.parse().ok())?;
     context.failed_attempts = failed_attempts.unwrap_or_default();
+    let occurrence_ms = parsed(headers, header::OCCURRENCE, "a number", |text| text.parse().ok())?;
+    context.occurrence_ms = occurrence_ms.unwrap_or_default();
     let deadline = parsed(headers, header::DEADLINE, "milliseconds", millis)?;
     context.deadline = deadline.map(|deadline| deadline.min(DEADLINE_MAX));
 

@@ -21,9 +21,12 @@ const FORMAT: u8 = 1;
 /// other ids.
 pub(crate) const FORMAT_WITH_ID_KEY: u8 = 7;
 
+/// The format of a send that recurs. A build that skipped its calendar would run it once, and remove it.
+pub(crate) const FORMAT_WITH_SCHEDULE: u8 = 8;
+
 /// Stored sends, first events of sagas and identities of shards may have any format up to this one. All these formats
 /// have the same messages.
-const FORMAT_MAX: u8 = FORMAT_WITH_ID_KEY;
+const FORMAT_MAX: u8 = FORMAT_WITH_SCHEDULE;
 
 /// Encodes `value` after its format byte.
 pub(crate) fn encode(value: &impl Message) -> Bytes {
@@ -114,6 +117,9 @@ pub(crate) struct StoredContext {
     cause_sequence: u64,
     #[prost(string, optional, tag = "7")]
     tracestate: Option<String>,
+    /// The wall time of the schedule's occurrence for which the job runs; otherwise zero.
+    #[prost(uint64, tag = "8")]
+    pub(crate) occurrence_ms: u64,
 }
 
 impl StoredContext {
@@ -128,6 +134,7 @@ impl StoredContext {
             cause_session: cause.session.0,
             cause_sequence: cause.sequence,
             tracestate: text(&context.trace_state),
+            occurrence_ms: context.occurrence_ms,
         }
     }
 
@@ -140,6 +147,7 @@ impl StoredContext {
         context.tenant = text(&self.tenant);
         context.trace = self.traceparent.as_deref().and_then(TraceContext::parse);
         context.trace_state = text(&self.tracestate);
+        context.occurrence_ms = self.occurrence_ms;
 
         let cause = MessageId::new(SessionId(self.cause_session), self.cause_sequence);
         context.causation = (self.cause_session != 0).then_some(cause);

@@ -19,7 +19,7 @@ use self::changes::Change;
 use self::running::{RUNNING_MARGIN, is_due_within};
 use super::progress::{self, Progress};
 use super::stored::StoredSend;
-use super::{PREFIX, SendRecord, SendRuntime};
+use super::{PREFIX, SendRecord, SendRuntime, SendSchedule};
 use crate::Listing;
 use crate::base::error_cause::cause;
 use crate::sagas::SagaName;
@@ -75,6 +75,9 @@ pub struct SendStatus {
     /// What the running attempt has last [reported](Progress::report).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+    /// The rule and the next occurrence, if `tx.schedule` has made the send. To discard it ends the schedule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<SendSchedule>,
     /// The saga whose compensation this send repeats. If an external step has not succeeded, its compensation is sent
     /// again a day later, in case the step has taken effect late.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -282,6 +285,7 @@ impl<'a> Sends<'a> {
         self.0.scheduler.node.error_texts.show(&mut last_error);
         SendStatus {
             name: name.to_owned(),
+            schedule: record.schedule.map(|schedule| schedule.status(record.context.occurrence_ms)),
             tenant: record.context.tenant,
             command: record.command.name,
             payload: None,

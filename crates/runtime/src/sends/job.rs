@@ -174,7 +174,7 @@ impl Job for SendJob {
         background.tasks.push(Box::pin(self.limited.run(runner)));
         for schedule in &sends.schedules {
             if scheduler.commands.balancer.owns(Workload::Schedule(&schedule.name)) {
-                let fire = || (schedule.run)(schedule, sends);
+                let fire = || schedule.run(sends);
                 background.tasks.push(scheduler.supervise(
                     WorkKind::Schedule,
                     &schedule.name,

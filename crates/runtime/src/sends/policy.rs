@@ -76,6 +76,13 @@ impl StoredPolicy {
         (self.expires_ms > 0).then(|| Time::new(Clock::Wall, self.expires_ms))
     }
 
+    /// Moves the expiry with the due time, from the wall time `from_ms` to `to_ms`.
+    pub(super) fn move_expiry(&mut self, from_ms: u64, to_ms: u64) {
+        if self.expires_ms > 0 {
+            self.expires_ms = self.expires_ms.saturating_sub(from_ms).saturating_add(to_ms);
+        }
+    }
+
     /// Lets the send run whenever it is due.
     pub(super) fn remove_expiry(&mut self) {
         self.expires_ms = 0;

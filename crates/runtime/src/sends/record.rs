@@ -10,12 +10,13 @@ use prost::Message;
 
 use super::job::QUEUE;
 use super::policy::StoredPolicy;
+use super::recurring::Recurrence;
 use crate::calls::RemoteJob;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 pub(crate) use crate::command::sends::names::{PREFIX, key};
-use crate::command::stored::{StoredCommand, StoredContext, derived_key, encode};
+use crate::command::stored::{StoredCommand, StoredContext, FORMAT_WITH_SCHEDULE, derived_key, encode, encode_in};
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::limiter::Limit;
@@ -104,6 +105,9 @@ pub(crate) struct SendRecord {
     /// The [follow-up](super::follow_up): the command that is sent if this send ends badly.
     #[prost(message, optional, boxed, tag = "29")]
     pub(crate) or_else: Option<Box<StoredCommand>>,
+    /// Set if the send [recurs](super::recurring). The record then stands for the occurrence in its `context`.
+    #[prost(message, optional, boxed, tag = "32")]
+    pub(super) schedule: Option<Box<Recurrence>>,
 }
 
 impl SendRecord {
@@ -274,7 +278,9 @@ impl SendRecord {
         self.due = due;
         self.nonce = commands.node.host.random();
 
-        writes.put(key(name), encode(&self));
+        let recurs = self.schedule.is_some();
+        let value = if recurs { encode_in(FORMAT_WITH_SCHEDULE, &self) } else { encode(&self) };
+        writes.put(key(name), value);
 
         if let Some(pointer) = self.expiry_pointer(name)
             && self.job.is_none()

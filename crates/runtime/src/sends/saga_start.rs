@@ -71,11 +71,13 @@ pub(super) async fn begin_by_send(
 ) -> Result<Option<SagaStart>, Fault> {
     let journal = &*commands.node.journal;
     let name = &send.command.name;
+    // The record of an occurrence is as old as the occurrence before it, whose events its saga must not get.
+    let is_occurrence = send.schedule.is_some();
     let mut start = RunStart {
         input: send.command.clone(),
         context: send.context.clone(),
         digest: (schemas.digest)(payload),
-        events_from: send.sent_at,
+        events_from: if is_occurrence { Some(journal.applied().get().0) } else { send.sent_at },
         cause: Some(send.cause_of_saga()),
         id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,

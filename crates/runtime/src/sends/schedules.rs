@@ -8,18 +8,19 @@
 //!
 //! - [`record`] has the record of a schedule.
 //! - [`firing`] has the task that waits for each occurrence and sends it. Its header lists a schedule's states.
-//! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage.
+//! - [`catch_up`] decides which occurrence is next after an edit, a pause or an outage, by the rules in [`missed`].
 //! - [`occurrence`] finds the schedule that has made a send or a saga, and reports an occurrence that fails.
 //! - [`status`] has the requests of operators.
 //! - [`cron`] computes the times of an expression, and [`dialect`] translates the cron syntax of other schedulers, such
 //!   as Quartz.
 
 mod catch_up;
-mod cron;
+pub(super) mod cron;
 mod dialect;
 mod firing;
 #[cfg(test)]
 mod fuzz;
+pub(super) mod missed;
 mod occurrence;
 mod record;
 mod status;
@@ -30,14 +31,13 @@ use std::time::Duration;
 use catga_core::{
     Command, EncodedCommand, Fault, Missed, Retry, SendPolicy, Timestamp, check_tenant_name,
 };
-use catga_host::BoxFuture;
 
 use self::cron::Cron;
 pub(crate) use self::occurrence::Occurrence;
 pub(crate) use self::record::{PREFIX, ScheduleRecord, key};
 pub use self::status::ScheduleStatus;
 pub(crate) use self::status::Schedules;
-use super::{SendRuntime, follow_up};
+use super::follow_up;
 use crate::StartFault;
 use crate::command::catalog::Catalog;
 
@@ -57,12 +57,6 @@ struct FollowUp {
     command_type: (&'static str, u32),
     make: MakeCommand,
 }
-
-/// Runs the task of a schedule.
-///
-/// It is a function pointer that only [`Schedule::new`] sets. So the linker leaves the code for schedules, and the data
-/// of the time zones, out of a program that has no schedule.
-type Run = for<'a> fn(&'a CheckedSchedule, &'a SendRuntime) -> BoxFuture<'a, Result<(), Fault>>;
 
 /// A command that is sent once at each time of a cron expression, whichever node leads.
 ///
@@ -93,7 +87,6 @@ pub struct Schedule {
     /// The name of the command's Rust type, and its version.
     command_type: (&'static str, u32),
     make: MakeCommand,
-    run: Run,
 }
 
 /// A [`Schedule`] whose name, expression and command were found valid when the node started.
@@ -108,7 +101,6 @@ pub(crate) struct CheckedSchedule {
     /// The name of the command.
     pub(crate) command: &'static str,
     make: MakeCommand,
-    pub(super) run: Run,
 }
 
 impl CheckedSchedule {
@@ -138,7 +130,6 @@ impl Schedule {
             command: C::NAME,
             command_type: (type_name::<C>(), C::VERSION),
             make: Box::new(move |at| EncodedCommand::of(&command(at))),
-            run: CheckedSchedule::run_boxed,
         }
     }
 
@@ -208,8 +199,7 @@ impl Schedule {
             tenant,
             command,
             command_type,
-            make,
-            run,
+            make
         } = self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
@@ -239,7 +229,7 @@ impl Schedule {
             }
         }
         let cron = cron.map_err(invalid)?;
-        Ok(CheckedSchedule { name, cron, missed, policy, or_else, tenant, command, make, run })
+        Ok(CheckedSchedule { name, cron, missed, policy, or_else, tenant, command, make })
     }
 }
 

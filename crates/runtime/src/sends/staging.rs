@@ -10,7 +10,7 @@ use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timestamp};
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
-use super::{SendRecord, follow_up, key};
+use super::{SendRecord, recurring, follow_up, key};
 use crate::calls::request::check_names_of_job;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -35,7 +35,9 @@ pub(crate) fn stage(
     commands.node.check_jobs()?;
     check_room(commands, sends, sender)?;
     let now = Now::of(commands);
-    let context = StoredContext::new(sender.context, sender.id);
+    let mut context = StoredContext::new(sender.context, sender.id);
+    // What an occurrence sends is no occurrence.
+    context.occurrence_ms = 0;
     if sends.len() > 1 {
         check_commands(sends)?;
     }
@@ -44,7 +46,7 @@ pub(crate) fn stage(
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency, policy, or_else, tenant } => {
+            StagedSend::Send { command, due, name, key, concurrency, policy, or_else, schedule, tenant } => {
                 commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;
@@ -63,6 +65,12 @@ pub(crate) fn stage(
                         Some(follow_up::stored(commands, command, or_else, sender.context)?);
                 }
                 record.limit = concurrency.as_ref().map(|(key, most)| Limit::new(key, *most));
+
+                if let (Some(schedule), Some(name)) = (schedule, name) {
+                    record.policy = StoredPolicy::of(policy, Timestamp::default());
+                    recurring::stage(commands, name, record, schedule, sender, &mut writes)?;
+                    continue;
+                }
 
                 let cause = cause_of_send(sender, name.as_deref());
                 let is_due_at_once = *due == Due::NOW;
@@ -136,7 +144,7 @@ fn check_room(
 /// replaces an earlier send with the same `name`, the result also records the earlier send's cause.
 fn cause_of_send(sender: &SendOrigin<'_>, name: Option<&str>) -> Cause {
     let mut cause = sender.cause.cloned().unwrap_or_default();
-    if let Some(replaced) = name.and_then(|name| sender.replaced?.get(name)) {
+    if let Some(replaced) = name.and_then(|name| sender.replaced?.causes.get(name)) {
         cause.replaced = Some(replaced.clone());
     }
     cause
@@ -157,7 +165,7 @@ fn commands_of_series(sends: &[StagedSend]) -> BTreeSet<&str> {
     let mut first_dues = BTreeMap::new();
     let mut series = BTreeSet::new();
     for send in sends {
-        let StagedSend::Send { command, due, .. } = send else { continue };
+        let StagedSend::Send { command, due, schedule: None, .. } = send else { continue };
         let first_due = *first_dues.entry(&*command.name).or_insert(*due);
         if first_due != *due {
             series.insert(&*command.name);

@@ -24,7 +24,7 @@ use tracing::Instrument;
 use self::due_send::DueSend;
 use super::schedules::Occurrence;
 use super::stored::{StoredSend, failures_key};
-use super::{SendRuntime, remote};
+use super::{SendRuntime, recurring, remote};
 use crate::command::balance::Workload;
 use crate::command::commit::{Writes, changed_meanwhile};
 use crate::scheduler::Scheduler;
@@ -69,8 +69,14 @@ async fn handle_pointers(
             return Ok(());
         }
 
+        let recurs = send.record.schedule.is_some();
+        if recurs && Box::pin(recurring::skip_missed(commands, name, &mut send)).await? {
+            return remove_stale(scheduler, name, pointers).await;
+        }
+
         let span = tracing::debug_span!("send", name, command = send.record.command.name);
-        let removal = send.removal();
+        let mut removal = send.removal();
+        recurring::write_next(commands, name, &send.record, &mut removal)?;
         let mut context = send.record.context.to_context();
         context.failed_attempts = send.record.failures.attempts;
         // The deadline limits a handler with a `Tx`, and the supervisor any other.

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use catga_core::secret_fields::with_passwords;
-use catga_core::{
+use catga_core::{StagedSend, 
     Answer, CallSite, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle,
     Message, Plain, Request, Scope, Staged, Tx, Wire, check,
 };
@@ -190,6 +190,13 @@ impl Given {
             staged.events.clear();
             staged.sends.clear();
             staged.boundaries.clear();
+        }
+        for send in &staged.sends {
+            if let StagedSend::Send { command, schedule: Some(schedule), .. } = send
+                && let Err(fault) = catga_runtime::check_schedule(&command.name, schedule)
+            {
+                return (Err(Failure::Fault(fault)), Staged::default());
+            }
         }
         if let Err(fault) = self.past.admit_events(&staged, tenant.as_deref()) {
             return (Err(Failure::Fault(fault)), Staged::default());

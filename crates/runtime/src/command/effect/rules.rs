@@ -6,7 +6,7 @@ use catga_core::{Fault, Staged, StreamName, Tx};
 use super::{Author, HandlerRun};
 use crate::command::commit::Writes;
 use crate::command::faults::too_late;
-use crate::command::sends::names::{Replaced, check_replaced, give_owners};
+use crate::command::sends::names::{Replaced, check_replaced, give_owners, read_schedules};
 use crate::command::streams::boundaries::check_begun;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
@@ -68,12 +68,16 @@ pub(super) async fn find_replaced(
         });
     }
 
-    if let Ok(replaced) = check_replaced(node, tx.context(), &sends, run.command).await {
-        return Ok(replaced);
+    let mut replaced = check_replaced(node, tx.context(), &sends, run.command).await;
+    if replaced.is_err() {
+        // An effect from which the handler has started may have removed the send that is in the way.
+        author.wait_for_start_state().await;
+        replaced = check_replaced(node, tx.context(), &sends, run.command).await;
     }
-    // An effect from which the handler has started may have removed the send that is in the way.
-    author.wait_for_start_state().await;
-    check_replaced(node, tx.context(), &sends, run.command).await
+    let mut replaced = replaced?;
+    let conditions = read_schedules(node, &sends, &mut replaced).await?;
+    tx.with_staged(|staged| staged.conditions.extend(conditions));
+    Ok(replaced)
 }
 
 /// Adds the conditions for the reads of the handler to `tx`. Returns how many conditions it had before.

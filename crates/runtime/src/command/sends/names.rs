@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use bytes::Bytes;
 use catga_core::{Condition, Context, Fault, FaultCode, StagedSend, StreamName, owned_name};
 use prost::Message;
 
@@ -24,12 +25,15 @@ pub(crate) fn key(name: &str) -> StreamName {
     StreamName::from_stored(format!("{PREFIX}{name}"))
 }
 
-/// The causes of the waiting sends that a transaction *postpones*: it replaces each of them with a new send of the same
-/// command.
-///
-/// The key is the name of the send. If a send was postponed several times, the value is the cause of the very first
-/// send.
-pub(crate) type Replaced = BTreeMap<String, Box<Cause>>;
+/// What a transaction needs to know about the waiting sends that it replaces, by their names.
+#[derive(Default)]
+pub(crate) struct Replaced {
+    /// The causes of the sends that it *postpones*: it replaces each of them with a new send of the same command. If a
+    /// send was postponed several times, this is the cause of the very first send.
+    pub(crate) causes: BTreeMap<String, Box<Cause>>,
+    /// The records under the names of its schedules.
+    pub(crate) schedules: BTreeMap<String, Bytes>,
+}
 
 /// The fields that a command needs from the record of a send. Their tags must match those of `SendRecord` in the
 /// feature folder `sends`, which documents all fields.
@@ -55,6 +59,9 @@ pub(super) struct WaitingSend {
     series: Option<Box<Cause>>,
     #[prost(bool, tag = "27")]
     knows_tenants: bool,
+    /// Set if the send recurs. The calendar itself is not decoded.
+    #[prost(message, optional, tag = "32")]
+    schedule: Option<()>,
 }
 
 /// Replaces the names in `sends` by the stored ones, which have the tenant. Returns the conditions under which they
@@ -164,7 +171,7 @@ pub(crate) async fn check_replaced(
     let is_running =
         |command: &str| running.is_some_and(|running| running == command || is_called_by_handler);
 
-    let mut causes = Replaced::new();
+    let mut causes = BTreeMap::new();
     for (name, command) in replacements(sends) {
         let Some((offset, waiting)) = read::<WaitingSend>(&*node.journal, &key(name)).await? else {
             continue;
@@ -172,6 +179,14 @@ pub(crate) async fn check_replaced(
         let lost = waiting.command.name;
         if command != lost && !is_running(&lost) {
             return Err(name_taken(name, &lost, command));
+        }
+
+        let is_scheduled = |send: &StagedSend| name_of_schedule(send) == Some(name);
+        if waiting.schedule.is_some() && !sends.iter().any(is_scheduled) {
+            return Err(Fault::invalid(format!(
+                "cannot send `{command}`: it would end the schedule `{name}`; give it another name, or call \
+                 `tx.unsend` first"
+            )));
         }
 
         let is_dead_letter = waiting.due.is_none();
@@ -193,7 +208,33 @@ pub(crate) async fn check_replaced(
             causes.insert(name.clone(), first_cause);
         }
     }
-    Ok(causes)
+    Ok(Replaced { causes, ..Replaced::default() })
+}
+
+/// Adds the records under the names of the schedules among `sends` to `replaced`. Returns the conditions that these
+/// records are unchanged, since a change of a schedule depends on how far that has got.
+pub(crate) async fn read_schedules(
+    node: &NodeContext,
+    sends: &[StagedSend],
+    replaced: &mut Replaced,
+) -> Result<Vec<Condition>, Fault> {
+    let mut conditions = Vec::new();
+    for name in sends.iter().filter_map(name_of_schedule) {
+        let record = node.journal.record(&key(name)).await?;
+        let offset = record.as_ref().map(|record| record.offset);
+        conditions.push(Condition::RecordAt { key: key(name), offset });
+        if let Some(record) = record {
+            replaced.schedules.insert(name.clone(), record.value.clone());
+        }
+    }
+    Ok(conditions)
+}
+
+fn name_of_schedule(send: &StagedSend) -> Option<&String> {
+    match send {
+        StagedSend::Send { name, schedule: Some(_), .. } => name.as_ref(),
+        _ => None,
+    }
 }
 
 /// For each name in `sends`, the command that replaces the recorded send of that name.

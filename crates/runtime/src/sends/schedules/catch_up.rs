@@ -4,18 +4,16 @@
 //!
 //! Suppose an hourly schedule has fired at 1:00, no node runs until 4:30, and the release that starts then makes the
 //! schedule daily. The hourly expression stays in effect for the time up to 4:30, so that the edit loses no occurrence.
-//! [`Missed`] decides which of 2:00, 3:00 and 4:00 are sent. Only then does the record get the daily expression.
+//! `Missed` decides which of 2:00, 3:00 and 4:00 are sent. Only then does the record get the daily expression.
 
 use catga_core::Timestamp;
 
 use super::cron::Cron;
-use super::{CheckedSchedule, LATE_MAX_MS, Missed, ScheduleRecord};
+use super::missed::{choose, is_kept, is_too_late};
+use super::{CheckedSchedule, ScheduleRecord};
 use crate::Pausable;
 use crate::command::Commands;
 use crate::scheduler::time::Now;
-
-/// The most missed occurrences that are sent late. Older ones are skipped.
-const MISSED_MAX: usize = 100;
 
 /// How far a record's `upto_ms` may be ahead of this node's wall clock. A record that is further ahead was written by a
 /// wrong clock.
@@ -103,18 +101,10 @@ impl CheckedSchedule {
         let latest_pause = commands.pauses.span_ms(Pausable::Sends, self.command);
         let sends_pause = record.held_ms.unwrap_or(latest_pause.start)..latest_pause.end;
         let schedule_pause = commands.pauses.span_ms(Pausable::Schedule, &self.name);
-        // True if an occurrence is sent even though a later one is due too.
-        let is_kept = |ms| match self.missed {
-            // Keep an occurrence that was missed while the command's sends were paused, since such a pause only delays
-            // work. Do not keep it if the schedule itself was paused at that time.
-            Missed::One => sends_pause.contains(&ms) && !schedule_pause.contains(&ms),
-            Missed::All => true,
-            _ => false,
-        };
+        // An occurrence is not merely delayed if the schedule itself was paused at its time.
+        let is_delayed = |ms| sends_pause.contains(&ms) && !schedule_pause.contains(&ms);
 
-        let due = cron.last_between(upto, until, MISSED_MAX);
-        let oldest_kept = due.iter().find(|at| is_kept(at.as_millis()));
-        let at = *oldest_kept.or(due.last())?;
+        let at = choose(self.missed, |time| cron.after(time), upto, until, is_delayed)?;
         record.upto_ms = at.as_millis();
 
         // True if the expression was edited while the schedule was paused, and the new expression has a due occurrence
@@ -122,9 +112,8 @@ impl CheckedSchedule {
         // if `is_kept` accepts it.
         let is_overtaken = record.edited_ms.is_some_and(|ms| schedule_pause.contains(&ms))
             && self.cron.after(until).is_some_and(|next| next <= now.wall);
-        let is_too_late =
-            self.missed == Missed::None && now.wall.as_millis() > at.as_millis() + LATE_MAX_MS;
-        let is_skipped = is_too_late || (is_overtaken && !is_kept(at.as_millis()));
+        let is_skipped = is_too_late(self.missed, at, now.wall)
+            || (is_overtaken && !is_kept(self.missed, is_delayed(at.as_millis())));
         if let Some(from) = cron.after(upto)
             && (is_skipped || from != at)
         {

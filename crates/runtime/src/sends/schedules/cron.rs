@@ -13,9 +13,9 @@ use super::dialect::translate;
 
 /// A cron expression in a time zone.
 #[derive(Debug)]
-pub(super) struct Cron {
+pub(in crate::sends) struct Cron {
     /// The normalized expression: single spaces, followed by the zone.
-    pub(super) text: String,
+    pub(in crate::sends) text: String,
     /// The expression without its zone, as translated for croner.
     pattern: croner::Cron,
     /// The `N` if the day is `L-N` (`N` days before the last of the month), which croner does not support. `pattern`
@@ -27,12 +27,10 @@ pub(super) struct Cron {
 
 impl Cron {
     /// Parses an expression with an optional zone at its end. The error says what is wrong with it.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(in crate::sends) fn parse(text: &str) -> Result<Self, String> {
         let mut fields: Vec<_> = text.split_whitespace().collect();
         let last = fields.last().copied().unwrap_or_default();
-        // The machine's database of zones comes first. The bundled one serves if the machine lacks the zone.
-        let zone = TimeZone::get(last).or_else(|_| TimeZoneDatabase::bundled().get(last));
-        let zone = zone.ok().filter(|zone| !zone.is_unknown());
+        let zone = find_zone(last);
         if zone.is_some() {
             fields.truncate(fields.len() - 1);
         }
@@ -62,7 +60,7 @@ impl Cron {
     }
 
     /// The first occurrence after `time`.
-    pub(super) fn after(&self, time: Timestamp) -> Option<Timestamp> {
+    pub(in crate::sends) fn after(&self, time: Timestamp) -> Option<Timestamp> {
         let mut next = self.match_after(time)?;
         let Some(days_before_last) = self.days_before_last else { return Some(next) };
 
@@ -109,27 +107,6 @@ impl Cron {
         next.is_ok_and(|next| next.timestamp().as_second() < change.as_second() + gap_seconds)
     }
 
-    /// The last `count` occurrences after `from` and up to `to`, oldest first.
-    pub(super) fn last_between(
-        &self,
-        from: Timestamp,
-        to: Timestamp,
-        count: usize,
-    ) -> Vec<Timestamp> {
-        // Search a window that ends at `to`, and double it until it has enough occurrences or reaches back to `from`.
-        // The work thus depends on `count`, and not on the length of an outage.
-        let mut window_ms = 1000;
-        loop {
-            let start = from.max(Timestamp::from_millis(to.as_millis().saturating_sub(window_ms)));
-            let all = std::iter::successors(self.after(start), |time| self.after(*time));
-            let mut found: Vec<_> = all.take_while(|time| *time <= to).collect();
-            if found.len() >= count || start == from {
-                return found.split_off(found.len().saturating_sub(count));
-            }
-            window_ms *= 2;
-        }
-    }
-
     /// `time` in the zone of the expression, rounded down to a second.
     fn zoned(&self, time: Timestamp) -> Option<ZonedDateTime> {
         let second = jiff::Timestamp::from_second((time.as_millis() / 1000).cast_signed()).ok()?;
@@ -137,13 +114,21 @@ impl Cron {
     }
 }
 
+/// The IANA time zone `name`. The machine's database comes first, and the bundled one serves if that lacks the zone.
+pub(in crate::sends) fn find_zone(name: &str) -> Option<TimeZone> {
+    let zone = TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name));
+    zone.ok().filter(|zone| !zone.is_unknown())
+}
+
 #[cfg(test)]
 mod tests {
+    use super::super::missed::last_between;
     use super::*;
 
     fn occurrences(cron: &str, from: &str, to: &str) -> Vec<String> {
         let [from, to] = [from, to].map(|time| time.parse().expect("a time"));
-        let all = Cron::parse(cron).expect("valid").last_between(from, to, 3);
+        let cron = Cron::parse(cron).expect("valid");
+        let all = last_between(|time| cron.after(time), from, to, 3);
         all.iter().map(|time| time.to_string()[5..16].to_owned()).collect()
     }
 

@@ -17,11 +17,9 @@ use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use catga_core::{Fault, Timestamp, panic_message};
-use catga_host::BoxFuture;
 
 use super::cron::Cron;
 use super::{CheckedSchedule, MakeCommand, ScheduleRecord, key};
-use crate::base::error_texts::shortened;
 use crate::base::race::unless;
 use crate::base::supervisor::{Interrupted, Work, WorkKind};
 use crate::command::Commands;
@@ -38,17 +36,9 @@ use crate::sends::{SendRecord, SendRuntime};
 use crate::{FindingCode, Pausable};
 
 impl CheckedSchedule {
-    /// [`run`](Self::run) in the form of the function pointer that a schedule stores.
-    pub(super) fn run_boxed<'a>(
-        &'a self,
-        sends: &'a SendRuntime,
-    ) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(self.run(sends))
-    }
-
     /// Sends the command at each occurrence. Returns only with a fault of the journal, or if the command cannot be
     /// made. The caller then runs it again after a backoff.
-    async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
+    pub(in crate::sends) async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
         let scheduler = &*sends.scheduler;
         let commands = &scheduler.commands;
         let journal = scheduler.journal();
@@ -154,7 +144,7 @@ impl CheckedSchedule {
     async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
         let name = &self.name;
         let message =
-            format!("schedule {name} skips all occurrences: its command cannot be made: {why}");
+            format!("schedule {name} is stopped: its command cannot be made: {why}");
         tracing::error!(schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
         scheduler.node.findings.raise(finding);
@@ -211,34 +201,22 @@ impl CheckedSchedule {
             return Ok(());
         };
 
-        match self.commands_at(at, commands) {
-            Ok((command, or_else)) => {
-                // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
-                // from a regular one at the same time.
-                let mark = if extra.is_some() { "/extra" } else { "" };
-                let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
-                let mut send =
-                    SendRecord::new(commands, &origin, command, StoredContext::default());
-                send.context.tenant.clone_from(&self.tenant);
-                send.or_else = or_else.map(Box::new);
-                send.policy = StoredPolicy::of(&self.policy, now.wall);
-                record.last_ms = Some(at.as_millis());
-                record.send = send.id.clone();
-                self.command.clone_into(&mut record.command);
-                send.write(commands, &record.send, Some(now.ready()), writes);
-                record.skipped = None;
-            }
-            // The command cannot be made, and the next occurrence is not due yet. Return the fault, which restarts the
-            // task and tries this occurrence again.
-            Err(fault) if cron.after(at).is_none_or(|next| next > now.wall) => return Err(fault),
-            Err(error) => {
-                tracing::error!(schedule = self.name, %at, %error, "a schedule skips an occurrence: its command cannot be made");
-                let name = &self.name;
-                let message =
-                    format!("schedule {name} has skipped {at}; send its command by hand: {error}");
-                record.skipped = Some(shortened(&message));
-            }
-        }
+        // After a fault the record stays as it is, so the restarted task tries this occurrence again.
+        let (command, or_else) = self.commands_at(at, commands)?;
+        // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
+        // from a regular one at the same time.
+        let mark = if extra.is_some() { "/extra" } else { "" };
+        let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
+        let mut send =
+            SendRecord::new(commands, &origin, command, StoredContext::default());
+        send.context.tenant.clone_from(&self.tenant);
+        send.or_else = or_else.map(Box::new);
+        send.policy = StoredPolicy::of(&self.policy, now.wall);
+        record.last_ms = Some(at.as_millis());
+        record.send = send.id.clone();
+        self.command.clone_into(&mut record.command);
+        send.write(commands, &record.send, Some(now.ready()), writes);
+        record.skipped = None;
         Ok(())
     }
 

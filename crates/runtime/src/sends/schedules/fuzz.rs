@@ -4,6 +4,7 @@ use catga_core::Timestamp;
 use catga_fuzz::Choices;
 
 use super::cron::Cron;
+use super::missed::last_between;
 
 const FIELDS: [&str; 12] =
     ["*", "*", "*", "2", "*/3", "1-5", "1,4", "5#2", "2/2", "5-2", "6-3/2", "L-3"];
@@ -24,6 +25,6 @@ fn an_accepted_cron_expression_is_stable_and_moves_forward() {
         let now = Timestamp::from_millis(choices.number() % 4_000_000_000_000);
         let next = cron.after(now).expect("it recurs");
         assert!(next > now);
-        assert_eq!(cron.last_between(now, next, 2), [next], "{} after {now}", cron.text);
+        assert_eq!(last_between(|time| cron.after(time), now, next, 2), [next], "{} after {now}", cron.text);
     });
 }

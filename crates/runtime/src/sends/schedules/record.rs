@@ -39,8 +39,8 @@ pub(crate) struct ScheduleRecord {
     /// The message of the finding `schedule-rejected`. It is set if the saga of the last occurrence did not succeed.
     #[prost(string, optional, tag = "7")]
     pub(super) rejected: Option<String>,
-    /// The message of the finding `schedule-skipped`. It is set if the last occurrence was skipped because its command
-    /// could not be made.
+    /// The message of the finding `schedule-skipped`. Only a former release sets it, which skipped an occurrence whose
+    /// command could not be made.
     #[prost(string, optional, tag = "8")]
     pub(super) skipped: Option<String>,
     /// The wall time at which an operator has requested an extra occurrence. It is cleared when that occurrence is

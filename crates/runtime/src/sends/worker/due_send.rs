@@ -26,7 +26,7 @@ use crate::scheduler::{NO_TIME_LIMIT, Scheduler};
 use crate::sends::progress::ProgressWatch;
 use crate::sends::schedules::Occurrence;
 use crate::sends::stored::StoredSend;
-use crate::sends::{SendRuntime, remote};
+use crate::sends::{SendRuntime, recurring, remote};
 
 /// A send that this node is about to attempt.
 pub(super) struct DueSend<'a> {
@@ -38,7 +38,8 @@ pub(super) struct DueSend<'a> {
     pub(super) send: StoredSend,
     /// The context in which the handler runs.
     pub(super) context: Context,
-    /// The writes that remove the send after a success, on condition that its record is unchanged.
+    /// The writes that remove the send at its end, on condition that its record is unchanged. For a schedule, they
+    /// also write the next occurrence.
     pub(super) removal: Writes,
 }
 
@@ -74,9 +75,7 @@ impl DueSend<'_> {
             }
         };
 
-        if ended.fate != Fate::DeadLetter {
-            commands.sends.add(-1);
-        }
+        self.count_end(ended.fate);
         AttemptReport::new(self.sends, self.name, &self.send.record, &self.context)
             .answered(&ended);
         // Only a saga reports a failure to its schedule. An earlier release may have left such a report for any command.
@@ -87,6 +86,16 @@ impl DueSend<'_> {
             Box::pin(occurrence.answered(is_success)).await;
         }
         Ok(())
+    }
+
+    /// Corrects the leader's estimate of the number of sends, once the end of this one is committed.
+    pub(super) fn count_end(&self, fate: Fate) {
+        let estimate = &self.scheduler.commands.sends;
+        match (self.send.record.schedule.is_some(), fate == Fate::DeadLetter) {
+            (false, false) => estimate.add(-1),
+            (true, true) => estimate.add(1),
+            _ => {}
+        }
     }
 
     /// Runs the command under the supervisor, and ends the send if the handler answers.
@@ -169,19 +178,21 @@ impl DueSend<'_> {
             return Ok(self.commit(writes, ending, saga_key.as_ref()).await?.map(drop));
         }
 
-        // The conflict may also come from an operator's retry that rewrote the record just as the attempt began. A
-        // handler without a `Tx` has done its work in spite of the conflict. In that case, remove the rewritten record,
-        // or the handler would run a second time.
+        // The conflict may also come from an operator's retry that rewrote the record just as the attempt began, or
+        // from a change of its schedule. A handler without a `Tx` has done its work in spite of the conflict. In that
+        // case, remove the rewritten record, or the handler would run a second time.
         let is_plain = self.scheduler.catalog.is_plain(&attempted.command.name);
         let current = Box::pin(StoredSend::read(&*commands.node.journal, self.name)).await?;
         let Some(mut current) = current else { return Ok(None) };
-        let is_same_send =
-            current.record.id == attempted.id && current.record.sent_at == attempted.sent_at;
+        let is_same_send = current.record.id == attempted.id
+            && (current.record.sent_at == attempted.sent_at || attempted.schedule.is_some());
         let has_run_here = is_plain && current.record.job.is_none();
         if !is_same_send || !has_run_here {
             return Ok(None);
         }
-        Ok(self.commit(current.removal(), ending, None).await?.map(drop))
+        let mut removal = current.removal();
+        recurring::write_next(commands, self.name, &current.record, &mut removal)?;
+        Ok(self.commit(removal, ending, None).await?.map(drop))
     }
 
     fn commit(

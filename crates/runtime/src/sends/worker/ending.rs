@@ -28,7 +28,7 @@ use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, derived_key};
 use crate::sends::kept_status::{KeptStatus, SendEnd};
 use crate::sends::runtime::WantedAt;
-use crate::sends::{SendRecord, follow_up};
+use crate::sends::{SendRecord, follow_up, recurring};
 
 /// A handler with a `Tx` records a rejection in its own effect, so the node must know beforehand whether the event is
 /// wanted. It looks at most this often, and not before each such send.
@@ -112,7 +112,8 @@ impl DueSend<'_> {
         } else if let Some(mut letter) = self.dead_letter_of(end, rejection.as_deref()) {
             letter.is_failure_recorded |= records_failure;
             letter.dead_ms = commands.node.host.wall_ms();
-            letter.write(commands, self.name, None, &mut writes);
+            let name = recurring::name_of_letter(self.name, &mut letter);
+            letter.write(commands, &name, None, &mut writes);
             Fate::DeadLetter
         } else {
             Fate::Gone

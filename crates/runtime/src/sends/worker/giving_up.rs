@@ -72,9 +72,7 @@ impl DueSend<'_> {
         if commands.committer.commit_writes(writes, &self.context).await?.is_none() {
             return Ok(None);
         }
-        if ended.fate != Fate::DeadLetter {
-            commands.sends.add(-1);
-        }
+        self.count_end(ended.fate);
 
         if let Some(apart) = apart {
             // The sleep gives a simulated run the time to stop the node between the two effects.

@@ -95,6 +95,7 @@ impl OutgoingCommand<'_> {
             key_owner: text(&context.key_owner),
             key_scope: text(&context.request.key_scope),
             tenant: text(&context.tenant),
+            occurrence_ms: context.occurrence_ms,
             trace: context.trace.map(Into::into),
             trace_state: text(&context.trace_state),
             after: context.after.map(Into::into),
@@ -140,6 +141,7 @@ impl ForwardedCommand {
         context.request.key_scope = text(command.key_scope);
         context.grants = command.grants.into_iter().collect();
         context.tenant = text(command.tenant);
+        context.occurrence_ms = command.occurrence_ms;
         context.trace = command.trace.map(Into::into);
         context.trace_state = text(command.trace_state);
         context.deadline = Some(remaining);

@@ -84,6 +84,9 @@ pub(crate) struct Command {
     /// The command in whose scope the idempotency key is recorded, if that is another one.
     #[prost(string, optional, tag = "40")]
     pub(crate) key_scope: Option<String>,
+    /// The time of the occurrence, if a schedule of another application has sent the command.
+    #[prost(uint64, tag = "41")]
+    pub(crate) occurrence_ms: u64,
 }
 
 /// A [`ReceiptRecord`](catga_core::ReceiptRecord).
