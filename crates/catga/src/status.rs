@@ -9,6 +9,6 @@ pub use catga_runtime::{
 pub use catga_runtime::{
     CertificateStatus, ClusterStatus, CompensationState, Finding, FindingClass, Health,
     LeaseStatus, MemberState, MemberStatus, ModuleStatus, NodeState, OwnerlessSubscriber,
-    ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendSchedule, SendStatus,
-    StepState, StepStatus, SubscriberState, SubscriberStatus,
+    ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendSchedule,
+    SendStatus, StepState, StepStatus, SubscriberState, SubscriberStatus,
 };

@@ -16,7 +16,9 @@ use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::sends::Cause;
 pub(crate) use crate::command::sends::names::{PREFIX, key};
-use crate::command::stored::{StoredCommand, StoredContext, FORMAT_WITH_SCHEDULE, derived_key, encode, encode_in};
+use crate::command::stored::{
+    FORMAT_WITH_SCHEDULE, StoredCommand, StoredContext, derived_key, encode, encode_in,
+};
 use crate::scheduler::downtime::record_clocks;
 use crate::scheduler::failures::Failures;
 use crate::scheduler::limiter::Limit;

@@ -206,7 +206,8 @@ fn call_of(
     // not due at once begins a new *round*: its saga might miss the events from before that round (see
     // `SendRecord::series`). The round begins when the send became due and was bound, not when its transaction was
     // recorded. So does that of a schedule's occurrence.
-    let is_later_in_series = send.schedule.is_some() || (send.series.is_some() && send.cause.is_none());
+    let is_later_in_series =
+        send.schedule.is_some() || (send.series.is_some() && send.cause.is_none());
     let cause = CauseOfJob {
         cause,
         began_ms: sent_ms,

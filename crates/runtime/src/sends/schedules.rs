@@ -189,18 +189,8 @@ impl Schedule {
         has_tenants: bool,
         others: &[CheckedSchedule],
     ) -> Result<CheckedSchedule, StartFault> {
-        let Self {
-            name,
-            text,
-            cron,
-            missed,
-            policy,
-            or_else,
-            tenant,
-            command,
-            command_type,
-            make
-        } = self;
+        let Self { name, text, cron, missed, policy, or_else, tenant, command, command_type, make } =
+            self;
         let value = format!("{name:?} at {text:?}");
         let invalid = |why| StartFault::BadOption { option: "schedule", value: value.clone(), why };
         if name.trim().is_empty() || name.len() > NAME_BYTES_MAX {

@@ -10,7 +10,7 @@ use catga_core::{Due, EncodedCommand, Fault, FaultCode, StagedSend, Timestamp};
 use super::kept_status::KeptStatus;
 use super::policy::StoredPolicy;
 use super::saga_start::check_key_of_send;
-use super::{SendRecord, recurring, follow_up, key};
+use super::{SendRecord, follow_up, key, recurring};
 use crate::calls::request::check_names_of_job;
 use crate::command::Commands;
 use crate::command::commit::Writes;
@@ -46,7 +46,17 @@ pub(crate) fn stage(
     let series = commands_of_series(sends);
     for (index, send) in sends.iter().enumerate() {
         match send {
-            StagedSend::Send { command, due, name, key, concurrency, policy, or_else, schedule, tenant } => {
+            StagedSend::Send {
+                command,
+                due,
+                name,
+                key,
+                concurrency,
+                policy,
+                or_else,
+                schedule,
+                tenant,
+            } => {
                 commands.node.check_tenant(tenant.as_deref())?;
                 if let Some(key) = key {
                     check_key_of_send(commands, command, key)?;

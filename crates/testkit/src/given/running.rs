@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
 use catga_core::secret_fields::with_passwords;
-use catga_core::{StagedSend, 
+use catga_core::{
     Answer, CallSite, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle,
-    Message, Plain, Request, Scope, Staged, Tx, Wire, check,
+    Message, Plain, Request, Scope, Staged, StagedSend, Tx, Wire, check,
 };
 
 use super::Given;

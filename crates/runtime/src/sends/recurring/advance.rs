@@ -57,7 +57,8 @@ pub(in crate::sends) async fn skip_missed(
     let now = Now::of(commands).wall;
     let current = Timestamp::from_millis(send.record.context.occurrence_ms);
     let occurrences = schedule.occurrences().map_err(|why| unreadable(&key(name), why))?;
-    let after = |time: Timestamp| if time < current { Some(current) } else { occurrences.after(time) };
+    let after =
+        |time: Timestamp| if time < current { Some(current) } else { occurrences.after(time) };
     let pause = commands.pauses.span_ms(Pausable::Sends, &send.record.command.name);
     let is_delayed = |ms: u64| pause.contains(&ms);
     let Some(chosen) = choose(missed, after, just_before(current), now, is_delayed) else {

@@ -91,7 +91,9 @@ fn check_saga(commands: &Commands, record: &SendRecord) -> Result<(), String> {
         return Ok(());
     }
     if record.limit.is_some_and(|limit| limit.most > 1) {
-        return Err("it is a saga, whose occurrences would overlap; give it a `concurrency` of 1".into());
+        return Err(
+            "it is a saga, whose occurrences would overlap; give it a `concurrency` of 1".into()
+        );
     }
     if catalog.callee_of(&record.command).is_some() {
         return Err("it is a saga of another shard, whose occurrences could overlap; \
@@ -163,7 +165,8 @@ fn start_of(
 
 fn first_occurrence(schedule: &Recurrence, now: Timestamp) -> Result<Timestamp, String> {
     let first = schedule.occurrences()?.after(Timestamp::from_millis(schedule.settled_ms));
-    let is_near = |first: &Timestamp| first.as_millis().saturating_sub(now.as_millis()) <= WAIT_MAX_MS;
+    let is_near =
+        |first: &Timestamp| first.as_millis().saturating_sub(now.as_millis()) <= WAIT_MAX_MS;
     first.filter(is_near).ok_or_else(|| "it is not due within 100 years".to_owned())
 }
 

@@ -62,7 +62,9 @@ impl Rule {
             CalendarRule::Monthly(first) => (Unit::Month, first),
             CalendarRule::Yearly(first) => (Unit::Year, first),
             CalendarRule::Cron(_) if every != 1 => {
-                return Err("a cron expression has no `every`; use `Calendar::weekly` or the like".into());
+                return Err(
+                    "a cron expression has no `every`; use `Calendar::weekly` or the like".into()
+                );
             }
             CalendarRule::Cron(expression) => return Self::of_cron(expression, zone_name),
         };

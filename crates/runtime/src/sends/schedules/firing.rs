@@ -143,8 +143,7 @@ impl CheckedSchedule {
     /// returns.
     async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
         let name = &self.name;
-        let message =
-            format!("schedule {name} is stopped: its command cannot be made: {why}");
+        let message = format!("schedule {name} is stopped: its command cannot be made: {why}");
         tracing::error!(schedule = name, %why, "a schedule is stopped");
         let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
         scheduler.node.findings.raise(finding);
@@ -207,8 +206,7 @@ impl CheckedSchedule {
         // from a regular one at the same time.
         let mark = if extra.is_some() { "/extra" } else { "" };
         let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
-        let mut send =
-            SendRecord::new(commands, &origin, command, StoredContext::default());
+        let mut send = SendRecord::new(commands, &origin, command, StoredContext::default());
         send.context.tenant.clone_from(&self.tenant);
         send.or_else = or_else.map(Box::new);
         send.policy = StoredPolicy::of(&self.policy, now.wall);

@@ -25,6 +25,11 @@ fn an_accepted_cron_expression_is_stable_and_moves_forward() {
         let now = Timestamp::from_millis(choices.number() % 4_000_000_000_000);
         let next = cron.after(now).expect("it recurs");
         assert!(next > now);
-        assert_eq!(last_between(|time| cron.after(time), now, next, 2), [next], "{} after {now}", cron.text);
+        assert_eq!(
+            last_between(|time| cron.after(time), now, next, 2),
+            [next],
+            "{} after {now}",
+            cron.text
+        );
     });
 }
