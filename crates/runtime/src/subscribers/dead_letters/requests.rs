@@ -120,7 +120,8 @@ impl OwnershipEpoch<'_> {
         if queue.overflows.is_empty() || queue.get(position).is_some() {
             return Ok(true);
         }
-        let retried = queue.failed().filter(|event| !event.is_deferred && event.attempts_left > 0).count();
+        let retried =
+            queue.failed().filter(|event| !event.is_deferred && event.attempts_left > 0).count();
         if *request.name == *RETRY && retried >= RETRIED_MAX {
             return Ok(false);
         }
