@@ -16,6 +16,7 @@ mod guests;
 mod history;
 mod http2;
 mod https;
+mod jobs;
 mod key_times;
 mod layer_sessions;
 mod layers;

@@ -484,28 +484,41 @@ mod status_of_a_send {
 
     contract! { Api: OrderExport, Export, ExportLink }
 
-    struct Exporter;
+    async fn write_page(_export: Uuid, _page: u64) {}
+
+    /// Takes the place of the route, which a shard refuses.
+    #[derive(Query, Serialize, Deserialize)]
+    #[query(name = "export.link", reply = Option<String>)]
+    struct ExportLink {
+        year: u64,
+        id: Uuid,
+    }
+
+    struct Links(catga::NodeHandle);
 
     #[service]
-    impl Exporter {
-        async fn export(&self, cmd: Export) -> Answer<String> {
-            Ok(format!("/exports/{}", cmd.id))
+    impl Links {
+        async fn link(&self, query: ExportLink) -> Answer<Option<String>> {
+            match self.0.get()?.sends().state::<Export>(&("export", query.id)).await? {
+                Some(catga::SendState::Done(link)) => Ok(Some(link)),
+                _ => Ok(None),
+            }
         }
     }
 
     #[test]
     fn each_shard_gives_the_link_of_an_export() {
-        let builder = |_: &Shard| page!("builder-1").service(|_| Exporter);
+        let builder = |_: &Shard| page!("builder-1").service(|wiring| Links(wiring.node_handle()));
         let program = Program::new::<Api>(PROGRAM, builder).keys(|shards| {
-            let shards = shards.key(|cmd: &OrderExport| cmd.id).key(|cmd: &Export| cmd.id);
-            shards.key(|query: &ExportLink| query.id)
+            let shards = shards.key(|cmd: &OrderExport| cmd.year).key(|cmd: &Export| cmd.id);
+            shards.key(|query: &ExportLink| query.year)
         });
         program.needs(declarations!(.sends::<Export>())).check(async |app| {
-            for id in 0..12 {
-                app.node().send(OrderExport { id }).await.unwrap();
+            for year in 0..12 {
+                let id = app.node().send(OrderExport { year }).await.unwrap();
                 app.pass_seconds(2).await;
-                let link = app.node().ask(ExportLink { id }).await;
-                assert_eq!(link, Ok(Some(format!("/exports/{id}"))));
+                let link = app.node().ask(ExportLink { year, id }).await;
+                assert_eq!(link, Ok(Some(format!("/files/{id}"))));
             }
         });
     }

@@ -104,6 +104,7 @@ fn golden() -> Vec<PathBuf> {
         "index-names",
         "index-parts",
         "indexes-of-owners",
+        "job-progress",
         "job-turns",
         "journal-secret",
         "keyed-sagas",

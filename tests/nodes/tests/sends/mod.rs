@@ -9,6 +9,7 @@ mod limits;
 mod or_else;
 mod or_else_remote;
 mod policies;
+mod progress;
 mod schedules;
 mod states;
 mod untold;

@@ -5,10 +5,10 @@ use catga_core::split_owner;
 use parking_lot::RwLock;
 
 /// The sends whose status is served.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct ServedStatuses(RwLock<Vec<Served>>);
 
-#[derive(PartialEq)]
+#[derive(Debug, PartialEq)]
 struct Served {
     command: &'static str,
     /// The names as they are stored, with the route's parameters in braces, as in `export/{id}`.
