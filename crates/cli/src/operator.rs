@@ -67,21 +67,24 @@ impl Target {
     pub(crate) async fn list(&self, path: &str, what: &str, columns: &[&str]) -> Done {
         let json = self.connect().await?.get(path).await?;
         let items = json["items"].as_array().ok_or("the response has no list of items")?;
-        self.output.write(&json, || {
-            if items.is_empty() {
-                return format!("no {what}");
-            }
-            let more = json["next"]
-                .as_str()
-                .map(|next| format!("\nThere are more: --from {}", quoted(&printable(next))));
-            table_of(items, columns) + more.as_deref().unwrap_or_default()
-        })
+        self.output.write(&json, || page_text(items, json["next"].as_str(), what, columns))
     }
 
     /// Requests a change, and prints `done` once it is recorded.
     pub(crate) async fn change(&self, call: Call, done: &str) -> Done {
         self.connect().await?.request(call, StatusCode::NO_CONTENT).await?;
         self.output.write(&json!({ "recorded": 1 }), || printable(done))
+    }
+}
+
+/// A page whose `items` are `what`, as text. A page may be empty although a `next` one follows.
+pub(crate) fn page_text(items: &[Value], next: Option<&str>, what: &str, columns: &[&str]) -> String {
+    let from = next.map(|next| format!("--from {}", quoted(&printable(next))));
+    match from {
+        None if items.is_empty() => format!("no {what}"),
+        None => table_of(items, columns),
+        Some(from) if items.is_empty() => format!("none so far; search further with {from}"),
+        Some(from) => format!("{}\nThere are more: {from}", table_of(items, columns)),
     }
 }
 

@@ -4,7 +4,6 @@ mod group_id;
 mod selection;
 pub(crate) mod tables;
 
-use std::error::Error;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -20,7 +19,6 @@ use crate::client::Call;
 use crate::data_dir::data_dir;
 use crate::moment::moment;
 use crate::operator::{Paging, Target, encoded};
-use crate::output::items;
 use crate::{Done, Program, incident, rehearsal, search};
 
 /// The commands for sagas.
@@ -179,7 +177,6 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
             let state = filter.state.as_deref().unwrap_or("open");
             let state = if state == "all" || !others.is_empty() { "such" } else { state };
             let page = search::first_matches(target, &path, paging.from.as_deref()).await?;
-            filter.check_command(&page["items"], target).await?;
             // A mistyped id would look like good news.
             let within = if cause.is_some() { " in this group (see `sagas groups`)" } else { "" };
             target.output.write(&page, || list(&page, &format!("{state} sagas{within}"), are_ended))
@@ -187,7 +184,6 @@ pub(crate) async fn run(program: &Program, command: SagasCommand, target: &Targe
         SagasCommand::Groups(filter) => {
             let path = format!("/cluster/sagas?group=cause{}", filter.query());
             let mut found = target.connect().await?.get(&path).await?;
-            filter.check_command(&found["groups"], target).await?;
             if let Some(prefix) = &filter.key {
                 group_id::narrow(&mut found, prefix);
             }
@@ -226,20 +222,6 @@ fn parameter(name: &str, value: Option<&str>) -> String {
 }
 
 impl SagaSearch {
-    /// Fails if nothing was `found` for a command that the node does not know, which would look like good news.
-    async fn check_command(&self, found: &Value, target: &Target) -> Result<(), Box<dyn Error>> {
-        let is_empty = found.as_array().is_some_and(Vec::is_empty);
-        let Some(command) = self.command.as_deref().filter(|_| is_empty) else { return Ok(()) };
-        let catalog = target.connect().await?.get("/cluster/catalog").await?;
-        let messages = items(&catalog["messages"]);
-        let sagas = messages.iter().filter(|it| it["handler"] == "saga");
-        let sagas = Vec::from_iter(sagas.filter_map(|it| it["name"].as_str()));
-        if sagas.is_empty() || messages.iter().any(|it| it["name"] == command.trim()) {
-            return Ok(());
-        }
-        Err(format!("this node has no saga `{command}`, but {}", sagas.join(", ")).into())
-    }
-
     fn query(&self) -> String {
         [("state", &self.state), ("command", &self.command), ("key", &self.key)]
             .map(|(name, value)| parameter(name, value.as_deref()))

@@ -1,12 +1,13 @@
 //! Shows, retries and discards the sends that have not run.
 
+mod listing;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use crate::Done;
 use crate::client::Call;
 use crate::operator::{Paging, Target, encoded};
-use crate::output::lines_of;
 use crate::pauses::{self, NewPause, Work};
 
 /// The commands for sends.
@@ -14,10 +15,15 @@ use crate::pauses::{self, NewPause, Work};
 pub(crate) enum SendsCommand {
     /// List the sends that wait, and the dead letters, which are never due.
     List {
+        /// Which sends.
+        #[command(flatten)]
+        filter: listing::SendSearch,
         /// The page.
         #[command(flatten)]
         paging: Paging,
     },
+    /// Count the sends that are due and have not ended, by command, with the wait of the oldest.
+    Backlog,
     /// Show a send with its payload.
     Show(NamedSend),
     /// Pause all sends of a command, also future ones.
@@ -37,7 +43,7 @@ pub(crate) enum SendsCommand {
         #[arg(long, value_name = "VERSION")]
         if_version: Option<u64>,
     },
-    /// Remove a send, unless an attempt may be running.
+    /// Remove a send, unless an attempt may be running. That ends its schedule, if it has one.
     Discard {
         /// The send.
         #[command(flatten)]
@@ -74,16 +80,13 @@ impl NamedSend {
 pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
     let query = |version: Option<u64>| Vec::from_iter(version.map(|it| format!("version={it}")));
     match command {
-        SendsCommand::List { paging } => {
-            let path = format!("/cluster/sends?{}", paging.query());
-            let columns = ["name", "command", "due", "attempts", "lastError"];
-            target.list(&path, "sends", &columns).await?;
+        SendsCommand::List { filter, paging } => {
+            listing::list(&filter, &paging, target).await?;
             pauses::list(&["send", "schedule"], target).await
         }
+        SendsCommand::Backlog => listing::backlog(target).await,
         SendsCommand::Show(send) => {
-            let fields = ["name", "command", "payload", "due", "attempts", "lastError", "version"];
-            let path = send.path("/cluster/sends/{name}", Vec::new());
-            target.show(&path, &|send| lines_of(send, &fields)).await
+            target.show(&send.path("/cluster/sends/{name}", Vec::new()), &listing::details).await
         }
         SendsCommand::Pause(it) => pauses::pause("send", it, target).await,
         SendsCommand::Resume(it) => pauses::resume("send", it, target).await,

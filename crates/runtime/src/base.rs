@@ -14,7 +14,7 @@
 //! | how recent a read is | [`reads`] |
 //! | the keys that other systems get | [`key_stamps`] |
 //! | reading the history | [`history_cursor`], [`followers`], [`misses`], [`search_text`] |
-//! | checks of names and stored data | [`message_type`], [`stamp`] |
+//! | checks of names and stored data | [`message_type`], [`stamp`], [`unknown_name`] |
 //! | streams of other applications and shards | [`copied_streams`], [`placement`], [`shard_rule`] |
 //! | encodings and files | [`payload_json`], [`typed_json`], [`named_files`] |
 
@@ -53,4 +53,5 @@ pub(crate) mod supervisor;
 pub(crate) mod telemetry;
 pub(crate) mod tenant_rules;
 pub(crate) mod typed_json;
+pub(crate) mod unknown_name;
 pub(crate) mod work_error;

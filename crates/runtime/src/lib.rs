@@ -12,6 +12,7 @@ mod applications;
 mod base;
 mod calls;
 mod command;
+mod dead_letters;
 mod history;
 mod leases;
 mod maintenance;
@@ -34,8 +35,8 @@ pub use applications::shards::{ShardAnswers, Sharded, Shards};
 pub use applications::{
     APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, LostBy, LostJob, NoMessages,
 };
-#[doc(hidden)]
-pub use base::dead_letter::DeadLetter;
+pub use base::dead_letter::letter::{Letter, LetterKind};
+pub use dead_letters::{LetterGroup, Letters};
 pub use base::failure_events::{DeliveryFailed, SendFailed, SendFailure};
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
@@ -98,7 +99,6 @@ pub use node::health::Health;
 pub use node::history_types::HistoryTypes;
 #[doc(hidden)]
 pub use node::inventory::{DeclaredEvent, DeclaredRequest, DeclaredSchedule, Inventory};
-pub use node::letters::{Letter, LetterGroup, LetterKind, Letters};
 pub use node::modules::ModuleStatus;
 #[doc(hidden)]
 pub use node::pass_records::{PassRecord, PassRecords};
@@ -136,7 +136,7 @@ pub use sends::ServedState;
 #[doc(hidden)]
 pub use sends::check_schedule;
 pub use sends::schedules::{Schedule, ScheduleStatus};
-pub use sends::{Progress, ProgressReporter, SendSchedule, SendState, SendStatus, Sends};
+pub use sends::{Progress, ProgressReporter, SendSchedule, SendFilter, SendState, SendStatus, Sends};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]

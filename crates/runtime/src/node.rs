@@ -16,7 +16,7 @@
 //!
 //! What operators see and do:
 //! - [`health`] and [`metrics`] report the state of the node, and [`modules`] the state of each module of the program.
-//! - [`subscribers`] manages subscribers, [`letters`] manages dead letters, and [`pauses`] pauses background work.
+//! - [`subscribers`] manages subscribers, and [`pauses`] pauses background work.
 //! - [`inventory`], [`performance`] and [`causation`] provide data for the dashboard.
 //! - [`unexported`] counts what an export of events leaves behind, and [`history_types`] serves the command `check`.
 //!
@@ -43,7 +43,6 @@ pub(crate) mod health;
 pub(crate) mod history_types;
 pub(crate) mod inventory;
 mod jobs;
-pub(crate) mod letters;
 pub(crate) mod metrics;
 pub(crate) mod modules;
 mod parts;

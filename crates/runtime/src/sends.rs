@@ -70,7 +70,7 @@ mod state;
 pub(crate) mod stored;
 mod worker;
 
-pub use self::handle::{SendStatus, Sends};
+pub use self::handle::{SendFilter, SendStatus, Sends};
 pub(crate) use self::job::SendJob;
 pub use self::progress::{Progress, ProgressReporter};
 pub(crate) use self::record::{PREFIX, SendRecord, key};

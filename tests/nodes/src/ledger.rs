@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::admin::DeadLetter;
+use catga::admin::Letter;
 use catga::bridges::BrokerMessage;
 use catga::host::Host;
 use catga::prelude::*;
@@ -179,19 +179,19 @@ pub async fn wait_until_counted(node: &Node, count: usize) -> Vec<u64> {
 }
 
 /// Waits until the bridge `name` has exactly `count` dead letters, and returns them.
-pub async fn wait_until_letters(node: &Node, name: &str, count: usize) -> Vec<DeadLetter> {
-    let letters = async || node.dead_letters(name).await.expect("the dead letters");
+pub async fn wait_until_letters(node: &Node, name: &str, count: usize) -> Vec<Letter> {
+    let letters = async || node.letters().with_source(name).all().await.expect("the dead letters");
     wait_until(node, "there are so many dead letters", async || letters().await.len() == count)
         .await;
     letters().await
 }
 
-/// Requests a retry of a dead letter of the bridge `name`.
-pub async fn retry(node: &Node, name: &str, letter: &DeadLetter) {
-    node.retry_dead_letter(name, letter.position, letter.index).await.expect("requested");
+/// Requests a retry of a dead letter.
+pub async fn retry(node: &Node, letter: &Letter) {
+    node.letters().retry(&letter.id).await.expect("requested");
 }
 
-/// Discards a dead letter of the bridge `name`.
-pub async fn discard(node: &Node, name: &str, letter: &DeadLetter) {
-    node.discard_dead_letter(name, letter.position, letter.index).await.expect("requested");
+/// Discards a dead letter.
+pub async fn discard(node: &Node, letter: &Letter) {
+    node.letters().discard(&letter.id).await.expect("requested");
 }

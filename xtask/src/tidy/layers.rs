@@ -28,6 +28,7 @@ const RUNTIME_LAYERS: &[&str] = &[
     "maintenance",
     "applications",
     "node",
+    "dead_letters",
 ];
 
 /// The features that run jobs import none of [`READERS`], so that each group can change without the other.

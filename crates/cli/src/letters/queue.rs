@@ -21,6 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a retry may take: all attempts of one event with the waits between them.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(300);
 
+/// How long all the discards of one command may take, before it says that they wait.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The routes of a node that retry and discard dead letters.
 pub(super) struct Queue {
     pub(super) api: NodeApi,
@@ -111,18 +114,57 @@ impl Queue {
             return Err("with --force, name the dead letters without `@`".into());
         }
         let mut tally = Tally::default();
+        let mut events = Vec::new();
         for letter in letters {
             let condition =
                 if force { "&force=true".to_owned() } else { letter.version_condition() };
             let call = Call::delete(letter.target("", &condition));
-            let is_recorded = self.change(&letter.id, call, &mut tally).await?;
-            tally.done += usize::from(is_recorded);
+            if !self.change(&letter.id, call, &mut tally).await? {
+                continue;
+            }
+            tally.done += 1;
+            // A send is gone at once. An event is gone once its subscriber or table has read the request.
+            if let Watched::Event { .. } = letter.watched {
+                events.push(letter);
+            }
         }
-        let caveat = if force { "; an attempt that was running may still complete" } else { "" };
-        output.write(&json!({ "discarded": tally.done, "changed": tally.changed }), || {
-            tally.text(&format!("{} discarded{caveat}", tally.done))
-        })?;
+
+        let waiting = self.count_waiting_discards(&events).await?;
+        let discarded = tally.done - waiting;
+        let mut headline = format!("{discarded} discarded");
+        if waiting > 0 {
+            headline += &format!(
+                ", {waiting} waiting: the discard is recorded, and takes effect once the source is resumed or can work"
+            );
+        }
+        if force {
+            headline += "; an attempt that was running may still complete";
+        }
+        let json = json!({ "discarded": discarded, "waiting": waiting, "changed": tally.changed });
+        output.write(&json, || tally.text(&headline))?;
         Ok(tally.changed.is_empty())
+    }
+
+    /// Waits a moment for the discards of `events`, and counts those that have not taken effect.
+    async fn count_waiting_discards(&mut self, events: &[&Chosen]) -> Result<usize, CommandError> {
+        let mut polls = DISCARD_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
+        let mut waiting = 0;
+        for letter in events {
+            loop {
+                match progress::state(&mut self.api, &letter.id, &letter.watched).await? {
+                    Retried::Discarded | Retried::Delivered => break,
+                    Retried::Waiting if polls > 0 => {
+                        polls -= 1;
+                        sleep(POLL_INTERVAL).await;
+                    }
+                    _ => {
+                        waiting += 1;
+                        break;
+                    }
+                }
+            }
+        }
+        Ok(waiting)
     }
 
     /// Retries `letters`, `rate` a second, until one fails again.

@@ -2,6 +2,7 @@
 
 pub(crate) mod billing;
 mod letters;
+mod sends;
 mod subscribers;
 
 use std::collections::BTreeMap;

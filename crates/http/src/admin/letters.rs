@@ -1,5 +1,7 @@
 //! Lists, counts, retries and discards the dead letters of subscribers, bridges, tables and sends.
 
+use std::cmp::Reverse;
+
 use axum::http::{Method, StatusCode};
 use axum::response::IntoResponse;
 use catga_core::{Fault, FaultCode, Timestamp};
@@ -35,6 +37,11 @@ const SOURCE: QueryParam = QueryParam::text(
 const CAUSE: QueryParam =
     QueryParam::text("cause", "Only those whose cause contains this text. Not for a viewer");
 
+const WHOLE_CAUSE: QueryParam = QueryParam::text(
+    "wholeCause",
+    "Only those with exactly this cause, as their group has it. Not for a viewer",
+);
+
 const ID: QueryParam =
     QueryParam::text("id", "Replaces the id in the path, where a proxy may decode or refuse `%2F`");
 
@@ -53,7 +60,7 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListLetters",
     summary: "Lists the dead letters of subscribers, bridges, tables and sends",
     role: Some(Role::Viewer),
-    query: &[KIND, SOURCE, CAUSE, FROM, LIMIT],
+    query: &[KIND, SOURCE, CAUSE, WHOLE_CAUSE, FROM, LIMIT],
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Reply::Named(named!(LetterPage, "CatgaLetters")),
     ..BuiltIn::FOR_OPERATORS
@@ -62,10 +69,9 @@ const LIST: BuiltIn = BuiltIn {
 const CAUSES: BuiltIn = BuiltIn {
     path: "/cluster/letters/causes",
     name: "CountLetters",
-    summary: "Counts the dead letters by source and cause",
-    role: Some(Role::Reader),
-    query: &[KIND, SOURCE, CAUSE],
-    answer: "The groups, the largest first",
+    summary: "Counts all dead letters by source and cause",
+    query: &[KIND, SOURCE, CAUSE, WHOLE_CAUSE],
+    answer: "The groups, the largest first. A viewer gets one for each source",
     reply: Reply::Named(named!(Groups, "CatgaLetterGroups")),
     ..LIST
 };
@@ -78,7 +84,8 @@ const SHOW: BuiltIn = BuiltIn {
     query: &[ID],
     answer: "The dead letter. For an event that was discarded lately, the status is 410 in place of 404",
     reply: Reply::Named(named!(LetterBody, "CatgaLetter")),
-    ..CAUSES
+    role: Some(Role::Reader),
+    ..LIST
 };
 
 const RETRY: BuiltIn = BuiltIn {
@@ -149,7 +156,9 @@ struct LetterBody {
     running: bool,
     /// True until a retry has used all its attempts. The attempts of an outage do not count.
     retrying: bool,
-    /// True if a retry would wait, since its source is paused or this node holds its jobs.
+    /// True if its discard is recorded, and waits.
+    discarding: bool,
+    /// True if a retry or the discard of an event would wait, since its source is paused or this node holds its jobs.
     held: bool,
 }
 
@@ -169,12 +178,21 @@ struct GroupBody {
     kind: &'static str,
     /// The name of their subscriber, bridge, table or command.
     source: String,
-    /// Their cause; null for all further causes of the source, after 1,000 groups.
+    /// Their cause; null for all further causes of the source, after 1,000 groups, and for a viewer.
     cause: Option<String>,
     /// Their number.
     count: usize,
     /// The number of later events that wait behind them.
     waiting: usize,
+    /// The number of them that are being retried.
+    retrying: usize,
+    /// The number of them whose discard is recorded, and waits.
+    discarding: usize,
+    /// True if their source is paused, or this node holds its jobs.
+    held: bool,
+    /// The error of the one that has failed last. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
     /// The earliest of their last attempts.
     #[cfg_attr(test, schema(value_type = Option<String>))]
     first: Option<Timestamp>,
@@ -199,6 +217,7 @@ impl LetterBody {
             version: None,
             running: letter.running,
             retrying: letter.retrying,
+            discarding: letter.discarding,
             held: letter.held,
         };
         if !is_viewer {
@@ -216,8 +235,44 @@ impl LetterBody {
 
 impl From<LetterGroup> for GroupBody {
     fn from(group: LetterGroup) -> Self {
-        let LetterGroup { kind, source, cause, count, waiting, first, last, .. } = group;
-        Self { kind: kind.as_str(), source, cause, count, waiting, first, last }
+        Self {
+            kind: group.kind.as_str(),
+            source: group.source,
+            cause: group.cause,
+            count: group.count,
+            waiting: group.waiting,
+            retrying: group.retrying,
+            discarding: group.discarding,
+            held: group.held,
+            error: Some(group.error),
+            first: group.first,
+            last: group.last,
+        }
+    }
+}
+
+impl Groups {
+    /// Joins the groups of each source, and leaves out their texts.
+    fn for_viewer(self) -> Self {
+        let mut items = Vec::<GroupBody>::new();
+        for group in self.items {
+            let is_same = |joined: &&mut GroupBody| {
+                joined.kind == group.kind && joined.source == group.source
+            };
+            let Some(joined) = items.iter_mut().find(is_same) else {
+                items.push(GroupBody { cause: None, error: None, ..group });
+                continue;
+            };
+            joined.count += group.count;
+            joined.waiting += group.waiting;
+            joined.retrying += group.retrying;
+            joined.discarding += group.discarding;
+            joined.held |= group.held;
+            joined.first = joined.first.into_iter().chain(group.first).min();
+            joined.last = joined.last.max(group.last);
+        }
+        items.sort_by_key(|group| Reverse(group.count));
+        Self { items }
     }
 }
 
@@ -226,6 +281,7 @@ struct Filter {
     kinds: Vec<LetterKind>,
     source: Option<String>,
     cause: Option<String>,
+    whole_cause: Option<String>,
 }
 
 impl Filter {
@@ -241,7 +297,16 @@ impl Filter {
             kinds: kinds.unwrap_or_default(),
             source: request.query.text(SOURCE.name),
             cause: request.query.text(CAUSE.name),
+            whole_cause: request.query.text_or_empty(WHOLE_CAUSE.name),
         }
+    }
+
+    /// Refuses a filter by which a viewer could guess errors.
+    fn check_for_viewer(&self) -> Result<(), Fault> {
+        if self.cause.is_some() || self.whole_cause.is_some() {
+            return Err(Fault::invalid("a viewer cannot filter by cause"));
+        }
+        Ok(())
     }
 
     fn letters<'a>(&'a self, node: &'a Node) -> Letters<'a> {
@@ -252,6 +317,9 @@ impl Filter {
         if let Some(cause) = &self.cause {
             letters = letters.with_cause(cause);
         }
+        if let Some(cause) = &self.whole_cause {
+            letters = letters.with_whole_cause(cause);
+        }
         letters
     }
 }
@@ -260,12 +328,12 @@ async fn list(request: &mut AdminRequest) -> Answer {
     let filter = Filter::read(request);
     let (from, limit) = page(&mut request.query);
     let is_viewer = request.checked()?.is_viewer();
-    // By trying filters and beginnings of pages, a viewer could guess errors and the names of sends.
-    let is_of_event =
-        from.is_empty() || from.starts_with("subscriber:") || from.starts_with("table:");
-    if is_viewer && (filter.cause.is_some() || !is_of_event) {
-        let why = "a viewer can neither filter by cause nor begin a page at a send";
-        return Err(Fault::invalid(why).into());
+    if is_viewer {
+        filter.check_for_viewer()?;
+        // By trying beginnings of pages, a viewer could guess the names of sends.
+        if from.starts_with(SEND_PREFIX) {
+            return Err(Fault::invalid("a viewer cannot begin a page at a send").into());
+        }
     }
 
     let page = filter.letters(&request.node).list(&from, limit).await?;
@@ -277,8 +345,14 @@ async fn list(request: &mut AdminRequest) -> Answer {
 
 async fn causes(request: &mut AdminRequest) -> Answer {
     let filter = Filter::read(request);
-    let groups = filter.letters(&request.checked()?.node).groups().await?;
-    found(&Groups { items: groups.into_iter().map(GroupBody::from).collect() })
+    let is_viewer = request.checked()?.is_viewer();
+    if is_viewer {
+        filter.check_for_viewer()?;
+    }
+
+    let counted = filter.letters(&request.node).groups().await?;
+    let groups = Groups { items: counted.into_iter().map(GroupBody::from).collect() };
+    found(&if is_viewer { groups.for_viewer() } else { groups })
 }
 
 async fn show(request: &mut AdminRequest) -> Answer {

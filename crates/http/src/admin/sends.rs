@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use axum::http::Method;
 use catga_core::{Fault, FaultCode, Timestamp, owned_name};
-use catga_runtime::{Node, Progress, SagaName, SendStatus};
+use catga_runtime::{Node, Progress, SagaName, SendFilter, SendStatus};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::history::parameters::time;
 use super::history::rejection::Rejection;
 use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, done, found, page};
 use crate::Role;
@@ -28,7 +29,16 @@ const BY_TIME: QueryParam = QueryParam::flag(
 );
 
 const COMMAND: QueryParam =
-    QueryParam::text("command", "Only the sends of this command; it needs `byTime`");
+    QueryParam::text("command", "Only the sends of this command");
+
+const FAILING: QueryParam =
+    QueryParam::flag("failing", "Only those that have failed, and are still retried");
+
+const SINCE: QueryParam =
+    QueryParam::text("since", "Only those that are due at this time or later. It implies `byTime`");
+
+const UNTIL: QueryParam =
+    QueryParam::text("until", "Only those that are due before this time. It implies `byTime`");
 
 pub(super) const NAME: QueryParam =
     QueryParam::text("name", "Replaces the name in the path, where a browser would rewrite `..`");
@@ -51,7 +61,7 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSends",
     summary: "Lists the sends that have not run",
     role: Some(Role::Viewer),
-    query: &[BY_TIME, COMMAND, FROM, LIMIT],
+    query: &[BY_TIME, COMMAND, FAILING, SINCE, UNTIL, FROM, LIMIT],
     answer: "A page: `items`, and `next` unless it is the last",
     reply: Reply::Named(named!(Sends, "CatgaSends")),
     ..BuiltIn::FOR_OPERATORS
@@ -136,9 +146,25 @@ struct SendBody {
     /// What the running attempt has last reported. A viewer does not get it.
     #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<SendProgress>,
+    /// Its rule and its next occurrence, if a handler has scheduled it. A viewer does not get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schedule: Option<ScheduleOfSend>,
     /// The saga whose compensation it repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     compensated_saga: Option<CompensatedSaga>,
+}
+
+/// The rule and the next occurrence of a send that recurs. To discard the send ends its schedule.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSendSchedule))]
+struct ScheduleOfSend {
+    /// Its calendar in words.
+    rule: String,
+    /// The time of the first occurrence that has not ended.
+    #[cfg_attr(test, schema(value_type = String))]
+    occurrence: Timestamp,
+    /// Which missed occurrences run: `all`, `one` or `none`.
+    missed: &'static str,
 }
 
 /// How far a send is.
@@ -187,6 +213,11 @@ struct ViewerSend {
 impl From<SendStatus> for SendBody {
     fn from(send: SendStatus) -> Self {
         let cause = send.cause();
+        let schedule = send.schedule.clone().map(|schedule| ScheduleOfSend {
+            rule: schedule.rule,
+            occurrence: schedule.occurrence,
+            missed: schedule.missed,
+        });
         let progress = send.progress.map(|Progress { done, total }| SendProgress { done, total });
         let compensated_saga = send.compensated_saga.clone().map(CompensatedSaga::for_reader);
         let SendStatus {
@@ -203,6 +234,7 @@ impl From<SendStatus> for SendBody {
             version,
             running,
             progress,
+            schedule,
             compensated_saga,
         }
     }
@@ -217,23 +249,20 @@ impl From<SendStatus> for ViewerSend {
 }
 
 async fn list(request: &mut AdminRequest) -> Answer {
-    let is_by_time = request.query.flag(BY_TIME.name);
-    let command = request.query.text(COMMAND.name);
+    let mut filter = SendFilter::default();
+    filter.is_by_time = request.query.flag(BY_TIME.name);
+    filter.command = request.query.text(COMMAND.name).map(|name| name.trim().to_owned());
+    filter.is_failing = request.query.flag(FAILING.name);
+    filter.since = request.query.one(SINCE.name, |text| time(text.trim()));
+    filter.until = request.query.one(UNTIL.name, |text| time(text.trim()));
     let (from, limit) = page(&mut request.query);
     let sends = request.checked()?.node.sends();
     // By the place at which a page begins, a viewer could guess the names.
     if request.is_viewer() && !from.is_empty() {
         return Err(Fault::invalid("a viewer gets only the first page of sends").into());
     }
-    if command.is_some() && !is_by_time {
-        return Err(Fault::invalid("`command` needs `byTime`").into());
-    }
 
-    let page = if is_by_time {
-        sends.by_time(command.as_deref(), &from, limit).await?
-    } else {
-        sends.list(&from, limit).await?
-    };
+    let page = sends.find(&filter, &from, limit).await?;
     let items = page.items.into_iter();
     found(&match request.is_viewer() {
         true => object! { "items": items.map(ViewerSend::from).collect::<Vec<_>>() },

@@ -87,7 +87,7 @@ pub struct Reader {
     pub behind: u64,
     /// How long the oldest event or row of a subscriber or a bridge has waited; null if none waits, or it is unknown.
     pub backlog_age_s: Option<u64>,
-    /// The dead letters of a subscriber or a bridge.
+    /// The dead letters of a subscriber, a bridge or a table.
     pub dead_letters: usize,
     /// The events that wait behind those.
     pub parked: usize,
@@ -117,6 +117,9 @@ pub struct Jobs {
     pub sagas: Vec<SagaCount>,
     /// The sends that wait.
     pub waiting_sends: u64,
+    /// Those of them that keep failing.
+    #[serde(default)]
+    pub failing_sends: u64,
     /// The sends that are dead letters.
     pub dead_sends: u64,
     /// The commands with sends that are due, the oldest first.
@@ -195,6 +198,7 @@ impl NodeReport {
     fn read_metrics(&mut self, text: &str) -> BTreeMap<String, String> {
         let (mut kinds, mut sagas) = (BTreeMap::new(), Vec::new());
         let mut backlogs = BTreeMap::<String, SendBacklog>::new();
+        let mut failing_sends = 0;
         for sample in samples(text) {
             let (label, value) = (|name| sample.label(name).into_owned(), sample.value as u64);
             let system =
@@ -219,6 +223,7 @@ impl NodeReport {
                     self.jobs.get_or_insert_default().waiting_sends = value;
                 }
                 "sends" => self.jobs.get_or_insert_default().dead_sends = value,
+                "sends_failing" => failing_sends = value,
                 "send_backlog" => backlogs.entry(label("command")).or_default().count = value,
                 "send_backlog_age_seconds" => {
                     backlogs.entry(label("command")).or_default().age_s = value;
@@ -236,6 +241,7 @@ impl NodeReport {
         sagas.sort_by(|a, b| (rank(a), &a.command).cmp(&(rank(b), &b.command)));
         if let Some(jobs) = &mut self.jobs {
             jobs.sagas = sagas;
+            jobs.failing_sends = failing_sends;
             for (command, backlog) in backlogs {
                 if backlog.count > 0 {
                     jobs.backlogs.push(SendBacklog { command, ..backlog });
@@ -270,7 +276,8 @@ fn readers(node: &Node, kinds: &BTreeMap<String, String>) -> Vec<Reader> {
         });
     }
     for it in &node.projections() {
-        all.push(reader(it.name, "projection", it.behind, it.quarantined.is_some()));
+        let reader = reader(it.name, "projection", it.behind, it.quarantined.is_some());
+        all.push(Reader { dead_letters: it.dead_letters, ..reader });
     }
     all.sort_by_key(|it| Reverse((it.is_stopped, it.dead_letters, it.behind)));
     all

@@ -98,6 +98,8 @@ pub struct ProjectionStatus {
     pub checkpointed: Option<Offset>,
     /// Why the projection is quarantined (has stopped folding because of an error), if it is.
     pub quarantined: Option<Quarantined>,
+    /// The number of the dead letters of a table.
+    pub dead_letters: usize,
 }
 
 /// The status of a subscriber.

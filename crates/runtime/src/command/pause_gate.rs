@@ -126,6 +126,8 @@ pub(crate) struct PauseGate {
     /// True if any work is paused. While it is false, an attempt need not lock `known`.
     has_any: AtomicBool,
     pub(crate) known: Mutex<KnownPauses>,
+    /// `known` has each pause that was recorded up to this offset.
+    read_upto: AtomicU64,
     /// True while `hold` lasts.
     is_held: AtomicBool,
     pub(crate) hold: Mutex<Hold>,
@@ -238,13 +240,34 @@ impl PauseGate {
     /// this before its first attempt, so that it does not miss a pause.
     pub(crate) fn refresh<'a>(&'a self, node: &'a NodeContext) -> BoxFuture<'a, Result<(), Fault>> {
         Box::pin(async move {
-            let stored = read::<PauseRecord>(&*node.journal, &StreamName::from_stored(KEY)).await?;
-            if let Some((offset, record)) = stored {
-                self.update(offset, record);
-            }
+            self.read_pauses(node).await?;
             self.update_hold(node, Hold::read(&*node.journal).await?);
             Ok(())
         })
+    }
+
+    /// Makes sure that this copy has each pause up to `offset`, which `node` has applied. One read serves all the work
+    /// that was applied before it.
+    pub(crate) async fn catch_up(&self, node: &NodeContext, offset: Offset) -> Result<(), Fault> {
+        if self.read_upto.load(Ordering::Acquire) >= offset.0 {
+            return Ok(());
+        }
+        Box::pin(self.read_pauses(node)).await
+    }
+
+    /// True if the pauses in this copy were last changed before `offset`.
+    pub(crate) fn are_older_than(&self, offset: Offset) -> bool {
+        self.known.lock().offset < Some(offset)
+    }
+
+    async fn read_pauses(&self, node: &NodeContext) -> Result<(), Fault> {
+        let applied = node.journal.applied().get();
+        let stored = read::<PauseRecord>(&*node.journal, &StreamName::from_stored(KEY)).await?;
+        if let Some((offset, record)) = stored {
+            self.update(offset, record);
+        }
+        self.read_upto.fetch_max(applied.0, Ordering::Release);
+        Ok(())
     }
 
     /// Adopts what is new in `read`, and wakes the watches.

@@ -159,11 +159,6 @@ impl Node {
         Sends(&self.0.jobs.sends)
     }
 
-    /// Lists, retries and discards the dead letters of subscribers, bridges, tables and sends.
-    pub fn letters(&self) -> crate::Letters<'_> {
-        crate::Letters::new(self)
-    }
-
     /// Pauses, resumes and runs schedules, subscribers and sends.
     pub fn pauses(&self) -> Pauses<'_> {
         Pauses(self)

@@ -1,16 +1,12 @@
 //! The methods of [`Node`] by which operators manage subscribers: they show the status, resume a paused subscriber,
 //! and remove or hand over a subscriber that the program no longer has. The work itself is done by [`SubscriberAdmin`].
-//!
-//! The methods for the dead letters of one subscriber or table use an [`EventQueue`], as [`Node::letters`] does.
 
-use catga_core::{Fault, FaultCode, Position};
+use catga_core::{Fault, FaultCode};
 
 use super::Node;
-use super::letters::queue::EventQueue;
-use crate::base::dead_letter::DeadLetterRequest;
 use crate::calls::origin;
 use crate::subscribers::SubscriberAdmin;
-use crate::{DeadLetter, HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
+use crate::{HistoryCursor, OwnerlessSubscriber, SubscriberState, SubscriberStatus};
 
 impl Node {
     /// The status of each subscriber.
@@ -54,61 +50,6 @@ impl Node {
     /// `event`. So a repeated call skips no further event.
     pub fn skip_event_at(&self, subscriber: &str, event: HistoryCursor) -> bool {
         self.subscriber_admin().skip_event_at(subscriber, event)
-    }
-
-    /// Lists the dead letters of `subscriber` in the whole cluster, oldest first. The name of a table works too.
-    /// [`letters`](Self::letters) lists those of all kinds.
-    ///
-    /// The subscriber need not run on any node. If no node runs it, the list also has the events that the subscriber
-    /// was still retrying.
-    ///
-    /// # Errors
-    /// When there is no such subscriber, or no leader confirms the head of the journal.
-    pub async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        EventQueue::named(self, subscriber).list().await
-    }
-
-    /// Requests another delivery of the dead letter at `position` and `index`, with as many attempts as a
-    /// new event has. After a success the events that wait behind it are delivered, in order.
-    ///
-    /// When this returns, the request is durable. The node that runs the subscriber carries it out later.
-    ///
-    /// # Errors
-    /// When there is no such dead letter, or the request was not recorded.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the request may or may not be recorded.
-    pub async fn retry_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-    ) -> Result<(), Fault> {
-        EventQueue::named(self, subscriber)
-            .record(position, index, DeadLetterRequest::Retry, None)
-            .await
-    }
-
-    /// Requests that the dead letter at `position` and `index` is discarded. The events that wait behind it
-    /// are then delivered. A [retry](DeadLetter::is_retried) that has begun may still deliver it; see
-    /// [`Letters::discard_version`](crate::Letters::discard_version).
-    ///
-    /// When this returns, the request is durable, as with a [retry](Self::retry_dead_letter).
-    ///
-    /// # Errors
-    /// When there is no such dead letter, or the request was not recorded.
-    ///
-    /// # Cancel safety
-    /// After dropping the future, the request may or may not be recorded.
-    pub async fn discard_dead_letter(
-        &self,
-        subscriber: &str,
-        position: Position,
-        index: u32,
-    ) -> Result<(), Fault> {
-        EventQueue::named(self, subscriber)
-            .record(position, index, DeadLetterRequest::Discard, None)
-            .await
     }
 
     /// Lists the subscribers and bridges that still have a cursor, although neither this node nor any running balanced
@@ -166,7 +107,7 @@ impl Node {
         self.subscriber_admin().hand_over_subscriber(name, successor).await
     }
 
-    pub(super) fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
+    pub(crate) fn subscriber_admin(&self) -> SubscriberAdmin<'_> {
         SubscriberAdmin { commands: &self.0.commands, subscriptions: &self.0.subscriptions }
     }
 }

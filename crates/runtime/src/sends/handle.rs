@@ -5,28 +5,31 @@
 //!
 //! - [`by_time`] lists sends in the order in which they are due.
 //! - [`changes`] retries, runs and discards a send.
+//! - [`filter`] selects sends.
 //! - [`running`] decides whether an attempt at a send may be running.
 
 mod by_time;
 mod changes;
+mod filter;
 mod running;
 
-use catga_core::{Context, Fault, FaultCode, Offset, Timestamp, owned_name};
+use catga_core::{Context, Fault, FaultCode, Timestamp, owned_name};
 use catga_host::BoxFuture;
 use serde::Serialize;
 
 use self::changes::Change;
-use self::running::{RUNNING_MARGIN, is_due_within};
+pub use self::filter::SendFilter;
+use self::running::RUNNING_MARGIN;
 use super::progress::{self, Progress};
 use super::stored::StoredSend;
-use super::{PREFIX, SendRecord, SendRuntime, SendSchedule};
+use super::{PREFIX, SendRuntime, SendSchedule};
 use crate::Listing;
 use crate::base::error_cause::cause;
+use crate::base::unknown_name::check_known;
 use crate::sagas::SagaName;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
-use crate::scheduler::listing::RecordScan;
-use crate::scheduler::time::Time;
+use crate::scheduler::listing::{ITEMS_MAX, RecordScan, ScannedRecord};
 
 /// Lists and changes the sends that have not run. Get it from [`Node::sends`](crate::Node::sends).
 ///
@@ -34,8 +37,8 @@ use crate::scheduler::time::Time;
 ///
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
-/// for send in node.sends().dead_letters("", 100).await?.items {
-///     node.sends().retry(&send.name).await?;
+/// for send in node.sends().list("", 100).await?.items {
+///     println!("{} is due at {:?}", send.name, send.due);
 /// }
 /// # Ok(()) }
 /// ```
@@ -68,8 +71,8 @@ pub struct SendStatus {
     /// retried. Failed attempts do not change it.
     pub version: u64,
     /// True if an attempt may be running: the send is due, or will be within a second. It is false for a send that is
-    /// held (kept from running, as after a restore), and for a send that has been paused for so long that any attempt
-    /// has ended.
+    /// held (kept from running, as after a restore), and for a paused send that is newer than its pause, or has been
+    /// paused for so long that any attempt has ended.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
     /// What the running attempt has last [reported](Progress::report).
@@ -82,15 +85,6 @@ pub struct SendStatus {
     /// again a day later, in case the step has taken effect late.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compensated_saga: Option<SagaName>,
-}
-
-/// A send in a listing, before the reads that complete its status.
-struct ListedSend {
-    status: SendStatus,
-    /// True if the payload is so large that the send keeps its failures in a separate record, which `status` does not
-    /// reflect yet.
-    is_large: bool,
-    incarnation: u64,
 }
 
 impl SendStatus {
@@ -106,19 +100,38 @@ impl<'a> Sends<'a> {
     /// # Errors
     /// When the journal cannot be read.
     pub async fn list(self, from: &str, limit: usize) -> Result<Listing<SendStatus>, Fault> {
-        self.list_where(from, limit, |_| true).await
+        self.find(&SendFilter::default(), from, limit).await
     }
 
-    /// As [`list`](Self::list), but only the sends that are no longer retried.
+    /// Lists at most `limit` sends that pass `filter`. `from` is empty, or the [`next`](Listing::next) of the page
+    /// before.
+    ///
+    /// In the order of time, a page may be short or empty although it has a `next`, since it passes over only some
+    /// thousand cancelled or other sends. A timer from before a downtime that is overdue, as during a pause, is ranked
+    /// without that downtime.
     ///
     /// # Errors
-    /// When the journal cannot be read.
-    pub async fn dead_letters(
+    /// `invalid-message` if `from` is of another order, or if the node has neither the command nor a send of it. Also
+    /// when the journal cannot be read.
+    pub async fn find(
         self,
+        filter: &SendFilter,
         from: &str,
         limit: usize,
     ) -> Result<Listing<SendStatus>, Fault> {
-        self.list_where(from, limit, SendRecord::is_dead_letter).await
+        let limit = limit.clamp(1, ITEMS_MAX);
+        let page = if filter.needs_order_of_time() {
+            self.page_by_time(filter, from, limit).await?
+        } else {
+            self.page_by_name(filter, from, limit).await?
+        };
+        if let Some(command) = &filter.command
+            && from.is_empty()
+            && page.items.is_empty()
+        {
+            check_known("command", command, self.commands())?;
+        }
+        Ok(page)
     }
 
     /// Returns the send `name` with its payload.
@@ -139,12 +152,8 @@ impl<'a> Sends<'a> {
         };
 
         let payload = Some(self.0.scheduler.catalog.json_of(&send.record.command));
-        let due = send.due();
         let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
-        let running = self.may_run(&send, self.0.scheduler.now(), RUNNING_MARGIN).await?;
-        let status = self.status(name, send.offset, send.record, due, &downtimes);
-        let progress = progress::of_listed(self.0.scheduler.journal(), name).await?;
-        Ok(SendStatus { payload, running, progress, ..status })
+        Ok(SendStatus { payload, ..self.status(name, send, &downtimes).await? })
     }
 
     /// Retries a failed send immediately. If it fails again, it is retried for another `limits.retry_period`.
@@ -197,51 +206,39 @@ impl<'a> Sends<'a> {
         self.change(name, version, Change::DiscardIdle).await
     }
 
+    /// The names of the commands that the program of this node handles or imports.
+    pub(crate) fn commands(self) -> impl Iterator<Item = &'static str> {
+        self.0.scheduler.catalog.handlers().map(|(name, _)| name)
+    }
+
     /// True if the program of this node handles or imports `command`.
     pub(crate) fn knows_command(self, command: &str) -> bool {
         self.0.scheduler.catalog.get(command).is_ok()
     }
 
-    /// Lists at most `limit` sends, from the name `from` on. It leaves out the sends for which `wanted` returns false.
-    fn list_where(
+    /// Lists at most `limit` sends, from the name `from` on.
+    fn page_by_name(
         self,
+        filter: &'a SendFilter,
         from: &'a str,
         limit: usize,
-        wanted: fn(&SendRecord) -> bool,
     ) -> BoxFuture<'a, Result<Listing<SendStatus>, Fault>> {
         Box::pin(async move {
             let journal = self.0.scheduler.node.current_journal().await?;
-            let downtimes = &Downtimes::read(journal).await?;
-            let tenant = Context::current().tenant;
-            let to_item = |name: &str, offset: Offset, record: SendRecord| {
-                let is_foreign =
-                    tenant.is_some() && record.context.tenant.as_deref() != tenant.as_deref();
-                if is_foreign || !wanted(&record) {
-                    return None;
-                }
-                let is_large = record.is_large();
-                let incarnation = record.incarnation;
-                let due = record.due;
-                let status = self.status(name, offset, record, due, downtimes);
-                Some(ListedSend { status, is_large, incarnation })
-            };
-            let listed = RecordScan::new(journal, PREFIX, from).list(limit, to_item).await?;
-
-            // `to_item` cannot await, so whatever needs another read is added here.
+            let downtimes = Downtimes::read(journal).await?;
             let mut items = Vec::new();
-            for ListedSend { mut status, is_large, incarnation } in listed.items {
-                if is_large && let Some(send) = StoredSend::read(journal, &status.name).await? {
-                    let due = send.due();
-                    status = self.status(&status.name, send.offset, send.record, due, downtimes);
+            let mut scan = RecordScan::new(journal, PREFIX, from);
+            while let Some(ScannedRecord { name, offset, record }) = scan.next().await? {
+                let send = StoredSend::complete(journal, &name, offset, record).await?;
+                if !filter.wants(&send.record) {
+                    continue;
                 }
-                status.running = status.running
-                    && !self.is_held(&status.name, &status.command, incarnation).await?;
-                if status.running {
-                    status.progress = progress::of_listed(journal, &status.name).await?;
+                if items.len() == limit {
+                    return Ok(Listing { items, next: Some(name) });
                 }
-                items.push(status);
+                items.push(self.status(&name, send, &downtimes).await?);
             }
-            Ok(Listing { items, next: listed.next })
+            Ok(Listing { items, next: None })
         })
     }
 
@@ -268,34 +265,33 @@ impl<'a> Sends<'a> {
         })
     }
 
-    /// The status of the send whose `record` was written at `offset`, without its payload.
-    ///
-    /// In the result, `running` only says whether the send is due. The caller must still clear it if
-    /// [`is_held`](Self::is_held) says that no node would attempt the send.
-    fn status(
+    /// The status of the send `name`, without its payload.
+    async fn status(
         self,
         name: &str,
-        offset: Offset,
-        record: SendRecord,
-        due: Option<Time>,
+        send: StoredSend,
         downtimes: &Downtimes,
-    ) -> SendStatus {
+    ) -> Result<SendStatus, Fault> {
+        let running = self.may_run(&send, self.0.scheduler.now(), RUNNING_MARGIN).await?;
+        let progress = progress::of_listed(self.0.scheduler.journal(), name).await?;
+        let due = send.due();
+        let StoredSend { offset, record, .. } = send;
         let version = record.version(offset);
         let Failures { attempts, mut last_error, .. } = record.failures;
         self.0.scheduler.node.error_texts.show(&mut last_error);
-        SendStatus {
+        Ok(SendStatus {
             name: name.to_owned(),
             schedule: record.schedule.map(|schedule| schedule.status(record.context.occurrence_ms)),
             tenant: record.context.tenant,
             command: record.command.name,
             payload: None,
-            progress: None,
+            progress,
             due: due.map(|due| self.0.scheduler.now().wall_at(downtimes.apply(due))),
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,
-            running: is_due_within(due, self.0.scheduler.now(), RUNNING_MARGIN, downtimes),
+            running,
             compensated_saga: record.compensated_saga.as_deref().map(SagaName::of_job),
-        }
+        })
     }
 }

@@ -67,6 +67,8 @@ struct OpenSends {
     waiting: usize,
     /// The dead letters.
     dead: usize,
+    /// The waiting sends that keep failing.
+    failing: usize,
     backlogs: BacklogCount,
 }
 
@@ -91,6 +93,7 @@ impl SendJob {
         for (state, count) in [("waiting", open.waiting), ("dead-letter", open.dead)] {
             self.sends.metrics.open.get_or_create(&[("state", state)]).set(count as i64);
         }
+        self.sends.metrics.failing.set(open.failing as i64);
 
         // A send that is paused, or waits for a slot, joins its backlog without a change of any record.
         let host = Arc::clone(&self.sends.scheduler.node.host);
@@ -126,6 +129,7 @@ impl SendJob {
             } else {
                 open.waiting += 1;
                 if record.failures.are_many() && paused_since_ms.is_none() {
+                    open.failing += 1;
                     counts.note(FAILING, &name, &detail());
                 }
             }
@@ -212,6 +216,7 @@ impl Job for SendJob {
     fn stop(&self) {
         let commands = &self.sends.scheduler.commands;
         self.sends.metrics.open.clear();
+        self.sends.metrics.failing.set(0);
         self.sends.metrics.backlogs.clear();
         self.sends.due_schedules.lock().clear();
         commands.node.findings.clear(FindingCode::ScheduleSkipped);

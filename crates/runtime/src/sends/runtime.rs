@@ -51,6 +51,8 @@ pub(super) struct SendMetrics {
     /// The number of waiting sends and of dead letters. Only the leader reports them, so that the values can be summed
     /// over the cluster.
     pub(super) open: FixedFamily<Gauge>,
+    /// The waiting sends that keep failing; zero except on the leader.
+    pub(super) failing: Gauge,
     pub(super) backlogs: BacklogMetrics,
     /// The attempts, by their outcome.
     attempts: FixedFamily<Counter>,
@@ -67,6 +69,7 @@ impl SendRuntime {
     ) -> Arc<Self> {
         let metrics = SendMetrics {
             open: metrics.add("sends", "Sends that have not run, as reported by the leader", None),
+            failing: metrics.add("sends_failing", "Waiting sends that keep failing, as reported by the leader", None),
             backlogs: BacklogMetrics::new(metrics),
             attempts: metrics.add("send_attempts", "Attempts at sends", None),
             joined_sagas: metrics.add("sagas_joined", "Sends whose key has a saga already", None),

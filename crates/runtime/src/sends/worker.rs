@@ -58,6 +58,8 @@ async fn handle_pointers(
     let is_due = send.is_due(&*commands.node.journal, pointers).await?;
     let may_expire = send.record.expiry().is_some();
     if is_due || may_expire {
+        // Operators are told that a send which is newer than its pause has not begun.
+        commands.pauses.catch_up(&commands.node, send.offset).await?;
         // Skip the send if another node runs this command's sends: that node finds the same pointers. Also skip it if
         // it is paused, or held (as after a restore): the scheduler finds its pointers again once an operator resumes
         // it.

@@ -141,6 +141,7 @@ impl Tables {
                 behind: applied.0.saturating_sub(offset.0),
                 checkpointed: Some(table.stored()),
                 quarantined: table.stopped.get().cloned(),
+                dead_letters: table.dead_letters().counts().failed,
             }
         })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
-use catga_runtime::{Builder, Limits, Node, SagaHandle, SagaSummary, StepState};
+use catga_runtime::{Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::faults::InjectedFault;
@@ -138,11 +138,11 @@ impl Scenario {
             sleep(AFTERMATH).await;
             self.expect_end(saga, injector).await?;
         }
-        if let Some(send) = sends.dead_letters("", 1).await.map_err(node_failed)?.items.pop() {
+        let dead = saga.node.letters().with_kinds(&[LetterKind::Send]);
+        if let Some(send) = dead.list("", 1).await.map_err(node_failed)?.items.pop() {
             return Err(format!(
                 "the send of `{}` is a dead letter: {}",
-                send.command,
-                send.last_error.unwrap_or_default()
+                send.source, send.error
             ));
         }
         saga.events().await.map_err(node_failed)

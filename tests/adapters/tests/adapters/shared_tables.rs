@@ -249,8 +249,8 @@ async fn nodes_that_release_effects_in_batches_store_each_once() {
     for cents in [1, i64::MAX].into_iter().chain([1; 40]) {
         sell(cents).await.expect("sold");
     }
-    let letter = leader.dead_letters("sales").await.expect("listed").remove(0);
-    leader.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    let letter = leader.letters().with_source("sales").all().await.expect("listed").remove(0);
+    leader.letters().discard(&letter.id).await.expect("requested");
     // Each node folds while its callers wait.
     let rows = async |node: &Node| node.ask(GetSales {}).after(leader.position()).await;
     let all = Ok(vec![("tea".to_owned(), 41, 41)]);

@@ -124,7 +124,7 @@ async fn errors_of_background_work_are_readable_until_an_erasure() {
         node.sends().get(name).await.ok().filter(|it| it.due.is_none())?.last_error
     };
     let texts = async || {
-        let letter = node.dead_letters("greetings").await.ok()?.pop()?.error;
+        let letter = node.letters().with_source("greetings").all().await.ok()?.pop()?.error;
         let plain = dead("plain").await?;
         let with_tx = dead("with-tx").await?;
         let paused = node.saga::<Court>("k").status().await.ok()?.summary.reason?;

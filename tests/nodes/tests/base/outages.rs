@@ -182,6 +182,6 @@ fn an_event_that_always_overloads_ends_as_a_dead_letter() {
     during(As::ClusterSubscriber, Some(FaultCode::Overloaded), async |node, _, host| {
         // Each of the two attempts takes one `retry_period`.
         host.sleep(12 * MINUTE).await;
-        assert_eq!(node.dead_letters("cluster").await.expect("listed").len(), 1);
+        assert_eq!(node.letters().with_source("cluster").all().await.expect("listed").len(), 1);
     });
 }

@@ -214,8 +214,8 @@ fn a_paused_subscriber_retries_a_dead_letter() {
         }
         wait_until_passed(1).await;
         shared.is_open.store(true, Relaxed);
-        let letter = node.dead_letters("serve").await.expect("listed").remove(0);
-        node.retry_dead_letter("serve", letter.position, letter.index).await.expect("recorded");
+        let letter = node.letters().with_source("serve").all().await.expect("listed").remove(0);
+        node.letters().retry(&letter.id).await.expect("recorded");
         wait_until_passed(60).await;
         assert_eq!((shared.served.load(Relaxed), codes(node)), (1, vec!["subscriber-paused"]));
     });

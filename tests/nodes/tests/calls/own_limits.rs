@@ -144,7 +144,7 @@ fn the_attempt_timeout_of_a_send_replaces_the_limits_of_the_callee() {
             let world = World::start(&host, order).await;
             world.desk.send(Order).await.expect("recorded");
             host.sleep(30 * MINUTE).await;
-            let letters = world.desk.sends().dead_letters("", 9).await.expect("listed").items;
+            let letters = world.desk.letters().all().await.expect("listed");
             assert_eq!((world.runs(), letters.is_empty()), (runs, runs[1] == 1));
         });
     }

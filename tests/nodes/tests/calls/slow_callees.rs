@@ -128,7 +128,7 @@ fn a_send_whose_handler_fails_late_or_hangs_becomes_a_dead_letter() {
             let (caller, _callee, _) = start(&host).await;
             caller.send(OrderPrints { count: 1, seconds }).await.expect("recorded");
             host.sleep(120 * MINUTE).await;
-            let letters = caller.sends().dead_letters("", 1).await.expect("listed").items;
+            let letters = caller.letters().all().await.expect("listed");
             assert!(format!("{letters:?}").contains(why), "{:?}", caller.sends().list("", 1).await);
         });
     }

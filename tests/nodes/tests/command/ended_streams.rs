@@ -47,7 +47,7 @@ fn a_subscriber_that_appends_to_an_ended_stream_gets_a_dead_letter() {
             change(app.node(), purse, &[Create, End]).await.expect("ended");
         }
         app.pass(HOUR).await;
-        let letters = app.node().dead_letters("heirs").await.expect("readable");
+        let letters = app.node().letters().with_source("heirs").all().await.expect("readable");
         assert!(
             letters.len() == 1 && letters[0].error.contains("purse/2 has ended"),
             "{letters:?}"

@@ -291,7 +291,7 @@ fn a_subscriber_with_a_tx_is_refused_too() {
             node.publish(Ordered { number: 2, way: Way::KeyedSend }).await.expect("recorded");
             host.sleep(HOUR).await;
 
-            let letters = node.dead_letters("orders").await.expect("listed");
+            let letters = node.letters().with_source("orders").all().await.expect("listed");
             assert_eq!(letters.len(), 1, "{way:?}");
             assert_refusal(&letters[0].error, way);
             assert_eq!(notes(&node).await, ["charged"]);

@@ -49,12 +49,19 @@ async fn admin(app: &TestApp) -> Client {
     Client::admin(0, app.node(), server).await
 }
 
+fn by_time(command: Option<&str>) -> catga::admin::SendFilter {
+    let mut filter = catga::admin::SendFilter::default();
+    filter.is_by_time = true;
+    filter.command = command.map(str::to_owned);
+    filter
+}
+
 /// The names of all sends in the order of their times, read in pages of `limit`.
 async fn names_by_time(node: &Node, command: Option<&str>, limit: usize) -> Vec<String> {
     let mut names = Vec::new();
     let mut from = Some(String::new());
     while let Some(start) = from {
-        let page = node.sends().by_time(command, &start, limit).await.expect("listed");
+        let page = node.sends().find(&by_time(command), &start, limit).await.expect("listed");
         assert!(page.items.len() == limit || page.next.is_none());
         names.extend(page.items.into_iter().map(|send| send.name));
         from = page.next;
@@ -198,7 +205,7 @@ fn sends_are_listed_by_their_time_on_any_clock_and_by_their_command() {
         let second =
             admin.json(&format!("/cluster/sends?byTime=true&command=note&from={next}")).await;
         assert_eq!(second["items"][0]["name"], "b-timer");
-        for query in ["byTime=true&from=b-timer", "command=note"] {
+        for query in ["byTime=true&from=b-timer", "command=not"] {
             let reply = admin.get(&format!("/cluster/sends?{query}")).await;
             assert_eq!(reply.json["code"], "invalid-message", "{query}");
         }
@@ -300,7 +307,7 @@ fn a_page_ends_early_among_the_pointers_of_many_cancelled_sends() {
         let mut from = Some(String::new());
         for expected in [&["before"][..], &["behind", "date"]] {
             let start = from.expect("a further page");
-            let page = app.node().sends().by_time(None, &start, 8).await.expect("listed");
+            let page = app.node().sends().find(&by_time(None), &start, 8).await.expect("listed");
             assert_eq!(Vec::from_iter(page.items.iter().map(|send| &*send.name)), expected);
             from = page.next;
         }

@@ -221,8 +221,8 @@ fn each_effect_of_a_saga_has_the_same_tree_with_its_child_compensation_and_sends
         assert_eq!(tree["causes"][0]["error"], "ship.no-carrier");
         assert_eq!(tree["effects"][0]["principal"], "ann");
 
-        let letter = &site.nodes[0].dead_letters("refunds").await.expect("its dead letters")[0];
-        let discarded = site.nodes[0].discard_dead_letter("refunds", letter.position, letter.index);
+        let letter = &site.nodes[0].letters().with_source("refunds").all().await.expect("its dead letters")[0];
+        let discarded = site.nodes[0].letters().discard(&letter.id);
         discarded.await.expect("it is discarded");
         host.sleep(3 * SECOND).await;
         let tree = tree_of(&site[0], &events(&site[0], "parcel/refund").await[0]).await;

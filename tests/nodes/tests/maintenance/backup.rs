@@ -350,13 +350,13 @@ fn restore_keeps_cursors_and_dead_letters() {
         restored.expect("restored");
         let node = start(RESTORED).await;
         node.resume_restored().await.expect("resumed");
-        let letters = node.dead_letters("ship").await.expect("told");
+        let letters = node.letters().with_source("ship").all().await.expect("told");
         assert_eq!(letters.len(), 1);
         tokio::time::sleep(ms(5000)).await;
         assert_eq!(probe.numbers("ship").len(), delivered, "none is delivered again");
         probe.fail_only([]);
         let letter = &letters[0];
-        let asked = node.retry_dead_letter("ship", letter.position, letter.index);
+        let asked = node.letters().retry(&letter.id);
         asked.await.expect("it is delivered again");
         send(&node, 5).await;
         let all =

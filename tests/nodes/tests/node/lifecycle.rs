@@ -410,7 +410,7 @@ fn shutdown_neither_repeats_running_work_nor_makes_it_a_dead_letter() {
             let node = start().await.expect("it restarts");
             tokio::time::sleep(Duration::from_secs(30)).await;
             assert_eq!(mails.load(Ordering::Relaxed), expected, "{case}");
-            let letters = node.dead_letters("mailer").await.expect("listed");
+            let letters = node.letters().with_source("mailer").all().await.expect("listed");
             assert_eq!(letters.len(), usize::from(case == "beside"), "{case}: {letters:?}");
         });
     }

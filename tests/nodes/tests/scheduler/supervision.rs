@@ -142,10 +142,10 @@ fn such_a_fault_makes_a_compensation_stuck_and_a_send_a_dead_letter_at_once() {
         app.pass(SECOND).await;
         let state = app.saga().status().await.expect("it exists").summary.state;
         assert_eq!(state, SagaState::Stuck);
-        let dead = app.node().sends().dead_letters("", 10).await.expect("listed").items;
+        let dead = app.node().letters().all().await.expect("listed");
         assert_eq!(
-            Vec::from_iter(dead.iter().map(|it| (&*it.name, it.attempts))),
-            [("permanent", 1)]
+            Vec::from_iter(dead.iter().map(|it| (&*it.id, it.attempts))),
+            [("send:permanent", 1)]
         );
     });
 }
@@ -210,7 +210,7 @@ fn a_send_that_runs_at_each_crash_becomes_a_dead_letter() {
         });
         node.send(Transact {}).await.expect("sent");
         let node = crash_repeatedly(&app, node, &ATTEMPTS).await;
-        assert_eq!(node.sends().dead_letters("", 10).await.expect("listed").items.len(), 1);
+        assert_eq!(node.letters().all().await.expect("listed").len(), 1);
     });
 }
 
@@ -254,9 +254,9 @@ fn a_schedule_whose_occurrence_ends_the_process_waits_for_an_operator() {
         let attempts = ATTEMPTS.load(Relaxed);
         app.pass(2 * MINUTE).await;
         assert!(findings(&node).contains(&"schedule-overdue often".to_owned()));
-        let dead = node.sends().dead_letters("", 10).await.expect("listed").items;
+        let dead = node.letters().all().await.expect("listed");
         assert_eq!((ATTEMPTS.load(Relaxed), dead.len()), (attempts, 1));
-        node.sends().discard(&dead[0].name).await.expect("discarded");
+        node.letters().discard(&dead[0].id).await.expect("discarded");
         app.pass(SECOND).await;
         assert_eq!(ATTEMPTS.load(Relaxed), attempts + 1);
     });

@@ -115,8 +115,8 @@ fn a_failing_send_becomes_a_dead_letter_that_can_be_retried() {
         sent.await.expect("sent");
         app.pass(12 * MINUTE).await;
         app.assert_warns("sends that are dead letters: 2, such as one").await;
-        let page = app.node().sends().dead_letters("", 1).await.expect("listed");
-        assert_eq!((page.items[0].due, page.next.as_deref()), (None, Some("two")));
+        let page = app.node().letters().list("", 1).await.expect("listed");
+        assert_eq!((&*page.items[0].id, page.next.as_deref()), ("send:one", Some("send:two")));
         app.partner.fail_only(&[]);
         app.node().sends().retry("one").await.expect("a dead letter");
         app.node().sends().discard("two").await.expect("a dead letter");

@@ -90,8 +90,8 @@ fn another_payload_makes_a_dead_letter_that_never_begins_a_saga() {
         send(&app, 0, "bob").await;
         assert_eq!(errors(&app).await, "");
         send(&app, 1, "ann").await;
-        for send in app.node().sends().dead_letters("", 10).await.expect("listed").items {
-            app.node().sends().retry(&send.name).await.expect("retried");
+        for letter in app.node().letters().all().await.expect("listed") {
+            app.node().letters().retry(&letter.id).await.expect("retried");
         }
         app.pass(SECOND).await;
         let errors = errors(&app).await;

@@ -27,7 +27,7 @@ fn a_send_is_tried_three_times_two_seconds_apart_and_its_handler_reads_the_attem
         for invoice in 1..=3 {
             assert_eq!(server.attempts(invoice), [(1, 0), (2, 2), (3, 4)]);
         }
-        assert_eq!(node.sends().dead_letters("", 10).await.expect("listed").items.len(), 3);
+        assert_eq!(node.letters().all().await.expect("listed").len(), 3);
     });
 }
 

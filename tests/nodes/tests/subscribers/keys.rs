@@ -56,8 +56,8 @@ impl Bank {
         let builder = Catga::builder().name("bank").service(|_| service).data_dir(data);
         let node = builder.start().await.expect("it starts");
         node.resume_restored().await.expect("resumed");
-        for it in node.dead_letters("charge").await.expect("listed") {
-            node.retry_dead_letter("charge", it.position, it.index).await.expect("recorded");
+        for it in node.letters().with_source("charge").all().await.expect("listed") {
+            node.letters().retry(&it.id).await.expect("recorded");
         }
         (node, bank)
     }

@@ -103,8 +103,8 @@ fn letters_of_all_kinds_are_listed_counted_and_retried_alike() {
             (LetterKind::Outbox, OUT),
         ];
         assert_eq!(sources, [&events[..], &[send, send]].concat());
-        let event = &node.dead_letters("mail:eu").await.expect("listed")[0];
-        assert_eq!(all[1].id, format!("subscriber:mail:eu:{}.0", event.position));
+        let position = all[1].position.expect("of an event");
+        assert_eq!(all[1].id, format!("subscriber:mail:eu:{position}.0"));
         assert_eq!((&*all[1].message, all[1].waiting), ("ledger.booked", 1));
         assert_eq!(all[1].cause(), "mail # was refused");
         assert_eq!(all[3].id, "send:later/11");

@@ -166,9 +166,9 @@ pub(super) async fn recorded(node: &Node, order: u32) -> Vec<u64> {
 }
 
 pub(super) async fn retry_all(node: &Node, subscriber: &str) -> usize {
-    let letters = node.dead_letters(subscriber).await.expect("listed");
+    let letters = node.letters().with_source(subscriber).all().await.expect("listed");
     for it in &letters {
-        node.retry_dead_letter(subscriber, it.position, it.index).await.expect("recorded");
+        node.letters().retry(&it.id).await.expect("recorded");
     }
     letters.len()
 }

@@ -176,7 +176,7 @@ fn rollback_keeps_the_key_of_the_event_in_flight() {
         let keys = Keys::default();
         renamed(&host, charging::<1>(&keys)).await.shutdown().await;
         let node = run(&host, charging::<0>(&keys)).await;
-        assert_eq!(node.dead_letters("charge").await.expect("listed").len(), 1);
+        assert_eq!(node.letters().with_source("charge").all().await.expect("listed").len(), 1);
         assert_repeated(&keys.lock());
     });
 }
@@ -224,7 +224,7 @@ async fn start_in(dir: &Path, builder: Builder) -> Node {
 }
 
 async fn wait_until_letters(node: &Node, name: &str, count: usize) {
-    let has_all = async || node.dead_letters(name).await.expect("listed").len() == count;
+    let has_all = async || node.letters().with_source(name).all().await.expect("listed").len() == count;
     Wait::secs(30).until_async("they are dead letters", has_all).await;
 }
 
@@ -253,12 +253,12 @@ async fn check(written: &Path) {
     for (name, builder) in [("bill", charging::<1>(&keys)), ("charge", charging::<0>(&keys))] {
         let node = start_in(dir.path(), builder).await;
         wait_until_letters(&node, name, 2).await;
-        for it in node.dead_letters(name).await.expect("listed") {
-            node.retry_dead_letter(name, it.position, it.index).await.expect("recorded");
+        for it in node.letters().with_source(name).all().await.expect("listed") {
+            node.letters().retry(&it.id).await.expect("recorded");
         }
         let has_failed = async || {
             let attempts = if name == "bill" { 2 } else { 3 };
-            node.dead_letters(name).await.expect("listed").iter().all(|it| it.attempts == attempts)
+            node.letters().with_source(name).all().await.expect("listed").iter().all(|it| it.attempts == attempts)
         };
         Wait::secs(30).until_async("both have failed again", has_failed).await;
         node.shutdown().await;

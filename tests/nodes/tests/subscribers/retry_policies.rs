@@ -204,8 +204,8 @@ fn a_reaction_can_discard_the_dead_letter_and_its_own_failure_records_no_event()
         let node = builder.start().await.expect("it starts");
         issue(&node, 1).await;
         host.sleep(HOUR).await;
-        assert_eq!(node.dead_letters("mail").await, Ok(Vec::new()));
-        let letters = node.dead_letters("discard").await.expect("listed");
+        assert_eq!(node.letters().with_source("mail").all().await, Ok(Vec::new()));
+        let letters = node.letters().with_source("discard").all().await.expect("listed");
         assert!(letters.len() == 1 && letters[0].error.contains("a bug"), "{letters:?}");
         let events = node.events().of::<DeliveryFailed>().page(9).await.expect("read").events;
         assert_eq!(events.len(), 1);

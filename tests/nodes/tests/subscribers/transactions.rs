@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga::Limits;
-use catga::admin::DeadLetter;
+use catga::admin::Letter;
 use catga::prelude::*;
 use catga_tests::shop::Ordered;
 use catga_tests::wait_until;
@@ -144,7 +144,7 @@ async fn conflicting_delivery_runs_again() {
     wait_until("it is dealt with", || status().cursor == node.position().offset).await;
     assert_eq!(runs.load(Ordering::Relaxed), 2);
     assert_eq!(list(&node).await, [1, 3, 2], "it counts as one attempt");
-    assert_eq!(node.dead_letters("add-up").await.expect("listed"), []);
+    assert_eq!(node.letters().with_source("add-up").all().await.expect("listed"), []);
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,8 +156,8 @@ async fn invalid_transactions_become_dead_letters() {
     }
     let status = || node.subscribers().remove(0);
     wait_until("all is dealt with", || status().cursor == node.position().offset).await;
-    let letters = node.dead_letters("add-up").await.expect("listed");
-    let errors: Vec<_> = letters.iter().map(|letter: &DeadLetter| letter.error.as_str()).collect();
+    let letters = node.letters().with_source("add-up").all().await.expect("listed");
+    let errors: Vec<_> = letters.iter().map(|letter: &Letter| letter.error.as_str()).collect();
     for (error, expected) in errors.iter().zip([
         "emits to a stream that exists",
         "an event of 50",

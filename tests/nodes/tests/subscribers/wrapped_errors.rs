@@ -186,7 +186,7 @@ async fn place_order(builder: Builder) -> Node {
 
 async fn assert_dead_letters_name_the_cause(node: &Node) {
     for (subscriber, text) in SUBSCRIBERS {
-        let letters = node.dead_letters(subscriber).await.expect("they are listed");
+        let letters = node.letters().with_source(subscriber).all().await.expect("they are listed");
         let errors: Vec<_> = letters.iter().map(|letter| letter.error.as_str()).collect();
         assert_eq!(errors, [text], "{subscriber}");
     }
@@ -263,7 +263,7 @@ fn a_context_that_is_spelt_like_a_fault_code_is_an_ordinary_failure() {
     run(8, async |host| {
         let node = place_order(Catga::builder().host(host.clone()).service(|_| Printer)).await;
         host.sleep(PAUSE).await;
-        let letters = node.dead_letters("printer").await.unwrap();
+        let letters = node.letters().with_source("printer").all().await.unwrap();
         assert_eq!(letters.len(), 1, "an outage would be retried for ever");
         assert_eq!(letters[0].error, "starting: no paper");
     });

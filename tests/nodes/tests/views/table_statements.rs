@@ -153,10 +153,10 @@ async fn release(
     }
     host.sleep(Duration::from_secs(11)).await;
     let findings = node.health().findings.iter().map(|it| it.code).collect();
-    for letter in node.dead_letters("taxes").await.expect("listed") {
-        node.discard_dead_letter("taxes", letter.position, letter.index).await.expect("requested");
+    for letter in node.letters().with_source("taxes").all().await.expect("listed") {
+        node.letters().discard(&letter.id).await.expect("requested");
     }
-    node.dead_letters("taxes").await.expect("handled");
+    node.letters().with_source("taxes").all().await.expect("handled");
     node.shutdown().await;
     host.power_cut().await;
     findings
@@ -226,7 +226,7 @@ fn values_that_vary_between_runs_rebuild_nothing() {
 async fn nan_makes_a_dead_letter() {
     let node = shop::<Taxes>().start().await.expect("starts");
     node.send(Sell { article: NOT_A_NUMBER }).await.expect("sold");
-    let letters = format!("{:?}", node.dead_letters("taxes").await);
+    let letters = format!("{:?}", node.letters().with_source("taxes").all().await);
     assert!(letters.contains("SQLite cannot store NaN"), "{letters}");
 }
 
@@ -334,7 +334,7 @@ fn sql_that_uses_the_clock_or_chance_is_refused_until_it_is_accepted() {
                     Err(why) => return why.to_string(),
                 };
                 node.send(Sell { article: 1 }).await.expect("sold");
-                node.dead_letters("log")
+                node.letters().with_source("log").all()
                     .await
                     .expect("listed")
                     .into_iter()

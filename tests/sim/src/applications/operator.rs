@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::LetterKind;
 use catga::prelude::*;
 use catga::status::{CompensationState, SagaState, SagaStatus};
 use catga::{FaultCode, Message};
@@ -35,8 +36,8 @@ async fn visit(node: Node, world: Arc<World>) -> Result<(), Fault> {
             repair_saga(&node, &status, &world).await?;
         }
     }
-    for letter in node.sends().dead_letters("", 1_000).await?.items {
-        repair_send(&node, &letter.name, &world).await?;
+    for letter in node.letters().with_kinds(&[LetterKind::Send]).all().await? {
+        repair_send(&node, letter.id.strip_prefix("send:").expect("of a send"), &world).await?;
     }
     let findings = node.health().findings;
     // Only a restored importer may have missed events.

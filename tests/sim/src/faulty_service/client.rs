@@ -270,10 +270,10 @@ impl FaultyServiceClient {
                     going.find(|trigger| !observations.taken.contains_key(&trigger.nonce)).cloned()
                 };
                 let letters =
-                    node.call(async move |node: Node| node.dead_letters("faulty").await).await;
+                    node.call(async move |node: Node| node.letters().with_source("faulty").all().await).await;
                 last = format!("missing: {missing:?}, dead letters: {letters:?}");
                 let held = match &letters {
-                    Some(Ok(letters)) => letters.iter().map(|letter| 1 + letter.parked).sum(),
+                    Some(Ok(letters)) => letters.iter().map(|letter| 1 + letter.waiting).sum(),
                     _ => 0,
                 };
                 // A command that was retried after its key had expired exists twice.

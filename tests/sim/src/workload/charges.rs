@@ -6,7 +6,7 @@ use std::time::Duration;
 use catga::Message;
 use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::status::SendStatus;
+use catga::admin::Letter;
 use fastrand::Rng;
 
 use super::coverage::Case;
@@ -148,17 +148,18 @@ pub(crate) async fn order(number: u64, nodes: Endpoints<'_>, mut rng: Rng) {
 }
 
 /// What the operator does with the dead `letter`, if it is of a charge.
-pub(crate) async fn settle(node: &Node, world: &World, letter: &SendStatus) -> Result<(), Fault> {
-    if letter.command == MarkFailed::NAME {
-        return node.sends().retry_version(&letter.name, letter.version).await;
+pub(crate) async fn settle(node: &Node, world: &World, letter: &Letter) -> Result<(), Fault> {
+    if letter.source == MarkFailed::NAME {
+        return node.letters().retry_version(&letter.id, letter.version).await;
     }
-    if letter.command != BookCharge::NAME && letter.command != PostCharge::NAME {
+    if letter.source != BookCharge::NAME && letter.source != PostCharge::NAME {
         return Ok(());
     }
 
-    let payload = node.sends().get(&letter.name).await?.payload.expect("it has the payload");
+    let name = letter.id.strip_prefix("send:").expect("of a send");
+    let payload = node.sends().get(name).await?.payload.expect("it has the payload");
     let order: OrderCharge = serde_json::from_value(payload).expect("the payload is an order");
-    let error = letter.last_error.as_deref().unwrap_or_default();
+    let error = &letter.error;
     if order.has_follow_up && error.contains("rejected as") {
         let what = format!("{order:?} is a dead letter in spite of its `or_else`: {error}");
         world.oracle.report_violation(Invariant::ExactlyOnce.broken(what));

@@ -71,9 +71,9 @@ async fn resume(node: &Node, world: &World) -> Result<(), Fault> {
 
 /// Retries the dead letters of a subscriber or a table, and returns their number.
 async fn retry(node: &Node, name: &str) -> Result<usize, Fault> {
-    let letters = node.dead_letters(name).await?;
-    for letter in &letters {
-        node.retry_dead_letter(name, letter.position, letter.index).await?;
+    let letters = node.letters().with_source(name).all().await?;
+    for letter in letters.iter().filter(|letter| !letter.retrying) {
+        node.letters().retry(&letter.id).await?;
     }
     Ok(letters.len())
 }

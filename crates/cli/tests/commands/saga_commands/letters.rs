@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::saga_commands::billing::{Bill, Billing, Served};
 use crate::visits::Counted;
-use crate::{TOKEN, catga};
+use crate::{TOKEN, WAIT, catga};
 
 struct Statements(Arc<AtomicBool>);
 
@@ -96,6 +96,69 @@ async fn letters_are_discarded_only_as_they_were_seen() -> Result<(), Box<dyn Er
     node.prints("letters discard --cause down --count 2", "2 discarded");
     node.lists("letters list", 0).await;
     assert_eq!(node.json("sends list")["items"][0]["name"], "bill/2", "it was no dead letter");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_discard_of_a_paused_subscriber_says_that_it_waits() -> Result<(), Box<dyn Error>> {
+    let node = with_dead_letters(&Billing::default()).await?;
+    node.run("subscribers pause fetch")?;
+    node.prints("letters discard --source fetch --count 1", "0 discarded, 1 waiting");
+    assert_eq!(node.json("letters list --source fetch")["items"][0]["discarding"], true);
+    assert_eq!(node.json("letters --source fetch")["items"][0]["discarding"], 1);
+
+    node.run("subscribers resume fetch")?;
+    node.lists("letters list --source fetch", 0).await;
+    Ok(())
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.flood")]
+struct Flood {
+    errors: Vec<(String, u32)>,
+}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "mail.bounce")]
+struct Bounce {
+    error: String,
+}
+
+struct Mailer;
+
+#[service]
+impl Mailer {
+    async fn flood(&self, cmd: Flood, tx: &mut Tx) -> Answer<()> {
+        for (error, count) in cmd.errors {
+            for _ in 0..count {
+                tx.send(Bounce { error: error.clone() });
+            }
+        }
+        Ok(())
+    }
+
+    async fn bounce(&self, cmd: Bounce) -> Answer<()> {
+        Err(Fault::invalid(cmd.error).into())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn causes_are_counted_beyond_a_page() -> Result<(), Box<dyn Error>> {
+    let node = Served::start(Billing::default().builder().service(|_| Mailer)).await;
+    for _ in 0..6 {
+        node.0.send(Flood { errors: vec![("refused twice".to_owned(), 200)] }).await?;
+    }
+    let errors = vec![("refused".to_owned(), 5), ("unknown".to_owned(), 3)];
+    node.0.send(Flood { errors }).await?;
+    let counts = || {
+        let groups = node.json("letters");
+        json!([0, 1, 2].map(|index| &groups["items"][index]["count"]))
+    };
+    WAIT.until("all are dead letters", || counts() == json!([1200, 5, 3])).await;
+
+    let cause = node.0.letters().groups().await?.remove(1).cause.expect("a cause");
+    assert_eq!(node.0.letters().with_cause(&cause).all().await?.len(), 1205);
+    assert_eq!(node.0.letters().with_whole_cause(&cause).all().await?.len(), 5);
     Ok(())
 }
 

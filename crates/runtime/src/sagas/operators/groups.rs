@@ -78,7 +78,7 @@ impl Sagas<'_> {
     /// This reads what this node has applied. Call [`catch_up`](Self::catch_up) first to see the latest state.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// When the journal cannot be read, or the command is no saga of this node and nothing is found.
     pub async fn groups(
         self,
         filter: &SagaFilter,
@@ -101,6 +101,9 @@ impl Sagas<'_> {
             true
         };
         let end = self.scan_records(filter, "", is_spent, &mut visit).await?;
+        if counts.is_empty() && end.next.is_none() {
+            self.check_command(filter)?;
+        }
 
         let mut groups: Vec<_> = groups.into_values().map(|group| *group).collect();
         groups.sort_by_key(|group| (group.state == "failing", Reverse(group.count)));

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::awaited::awaited;
 use super::record_scan::ScanEnd;
+use crate::base::unknown_name::check_known;
 use crate::base::race::yield_now;
 use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaSummary, Sagas};
 
@@ -81,7 +82,7 @@ impl Sagas<'_> {
     ///
     /// # Errors
     /// When the journal cannot be read, `from` comes from another kind of search, or [`SagaFilter::seen`] comes from
-    /// another journal.
+    /// another journal. Also when the command is no saga of this node, and nothing is found.
     pub async fn find(
         self,
         filter: &SagaFilter,
@@ -90,10 +91,30 @@ impl Sagas<'_> {
         is_spent: IsSpent<'_>,
     ) -> Result<FoundSagas, Fault> {
         let limit = limit.clamp(1, ITEMS_MAX);
-        if filter.includes_ended() {
-            return self.find_in_history(filter, from, limit, is_spent).await;
+        let page = if filter.includes_ended() {
+            self.find_in_history(filter, from, limit, is_spent).await?
+        } else {
+            self.find_open(filter, from, limit, is_spent).await?
+        };
+        if from.is_empty() && page.items.is_empty() && page.next.is_none() {
+            self.check_command(filter)?;
         }
+        Ok(page)
+    }
 
+    /// Fails if the command of `filter`, which has found nothing, is no saga of this node.
+    pub(super) fn check_command(self, filter: &SagaFilter) -> Result<(), Fault> {
+        let Some(command) = &filter.command else { return Ok(()) };
+        check_known("saga", command, self.0.scheduler.catalog.sagas())
+    }
+
+    async fn find_open(
+        self,
+        filter: &SagaFilter,
+        from: &str,
+        limit: usize,
+        is_spent: IsSpent<'_>,
+    ) -> Result<FoundSagas, Fault> {
         let (sagas, mut page) = self.find_records(filter, from, limit, is_spent).await?;
         for (id, record) in &sagas {
             // Each item takes further reads, so the time may also run out here.

@@ -12,14 +12,12 @@ use catga_core::{Fault, StreamName, Timestamp};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 
-use super::running::RUNNING_MARGIN;
-use super::{SendStatus, Sends};
+use super::{SendFilter, SendStatus, Sends};
 use crate::Listing;
 use crate::scheduler::downtime::Downtimes;
-use crate::scheduler::listing::{ITEMS_MAX, RecordScan};
+use crate::scheduler::listing::RecordScan;
 use crate::scheduler::time::{Clock, Time};
 use crate::sends::job::QUEUE;
-use crate::sends::progress;
 use crate::sends::stored::StoredSend;
 
 /// The most pointers that one scan looks at. They are read in pages.
@@ -51,7 +49,7 @@ struct PageStart {
 struct Search<'a> {
     journal: &'a dyn Journal,
     downtimes: &'a Downtimes,
-    command: Option<&'a str>,
+    filter: &'a SendFilter,
     start: PageStart,
     /// One more than the page has: the last one begins the next page.
     wanted: usize,
@@ -68,28 +66,10 @@ struct FoundSend {
 }
 
 impl<'a> Sends<'a> {
-    /// Lists at most `limit` sends in the order in which they are due, or only those of `command`. Dead letters are
-    /// not listed, since they are never due.
-    ///
-    /// `from` is empty for the first page, and otherwise the [`next`](Listing::next) of the page before. A page
-    /// may be short or empty although it has a `next`, since it passes over only some thousand cancelled or other sends.
-    ///
-    /// A timer from before a downtime that is overdue, as during a pause, is ranked without that downtime.
-    ///
-    /// # Errors
-    /// `invalid-message` if `from` is neither, or when the journal cannot be read.
-    pub async fn by_time(
+    /// Lists at most `limit` sends in the order in which they are due.
+    pub(super) fn page_by_time(
         self,
-        command: Option<&str>,
-        from: &str,
-        limit: usize,
-    ) -> Result<Listing<SendStatus>, Fault> {
-        self.page_by_time(command, from, limit.clamp(1, ITEMS_MAX)).await
-    }
-
-    fn page_by_time(
-        self,
-        command: Option<&'a str>,
+        filter: &'a SendFilter,
         from: &'a str,
         limit: usize,
     ) -> BoxFuture<'a, Result<Listing<SendStatus>, Fault>> {
@@ -98,7 +78,7 @@ impl<'a> Sends<'a> {
             let downtimes = &Downtimes::read(journal).await?;
             let now = self.0.scheduler.now();
             let start = if from.is_empty() {
-                PageStart::of_first_page(now.wall, now.journal_ms)
+                PageStart::of_first_page(now.wall, now.journal_ms, filter.since)
             } else {
                 let invalid = || Fault::invalid("`from` is not the `next` of a list by time");
                 PageStart::parse(from).ok_or_else(invalid)?
@@ -108,7 +88,7 @@ impl<'a> Sends<'a> {
             let mut search = Search {
                 journal,
                 downtimes,
-                command,
+                filter,
                 start,
                 wanted: limit + 1,
                 found,
@@ -124,11 +104,7 @@ impl<'a> Sends<'a> {
             let next = search.end().map(|rank| search.start.text_at(rank));
             let mut listing = Listing { items: Vec::new(), next };
             for FoundSend { name, send, .. } in search.found.into_iter().take(limit) {
-                let due = send.due();
-                let running = self.may_run(&send, now, RUNNING_MARGIN).await?;
-                let status = self.status(&name, send.offset, send.record, due, downtimes);
-                let progress = progress::of_listed(journal, &name).await?;
-                listing.items.push(SendStatus { running, progress, ..status });
+                listing.items.push(self.status(&name, send, downtimes).await?);
             }
             Ok(listing)
         })
@@ -136,9 +112,10 @@ impl<'a> Sends<'a> {
 }
 
 impl PageStart {
-    fn of_first_page(wall: Timestamp, journal_ms: u64) -> Self {
+    fn of_first_page(wall: Timestamp, journal_ms: u64, since: Option<Timestamp>) -> Self {
         let wall_ahead_ms = wall.as_millis().wrapping_sub(journal_ms).cast_signed();
-        let first = Rank { due_ms: i128::MIN, tail: String::new() };
+        let due_ms = since.map_or(i128::MIN, |since| since.as_millis().into());
+        let first = Rank { due_ms, tail: String::new() };
         Self { wall_ahead_ms, listed_ms: wall.as_millis(), first }
     }
 
@@ -194,7 +171,8 @@ impl Search<'_> {
                 continue;
             };
             let rank = Rank { due_ms: pointer.due.signed_ms() + shift_ms, tail: tail.to_owned() };
-            if self.end().is_some_and(|end| *end <= rank) {
+            let is_too_late = self.filter.until.is_some_and(|until| rank.due_ms >= until.as_millis().into());
+            if is_too_late || self.end().is_some_and(|end| *end <= rank) {
                 break;
             }
             if pointers == POINTERS_MAX || misses == MISSES_MAX {
@@ -205,7 +183,7 @@ impl Search<'_> {
             pointers += 1;
 
             // A pointer with an empty value names no command.
-            let is_wanted = pointer.command.is_empty() || self.wants(&pointer.command);
+            let is_wanted = pointer.command.is_empty() || self.filter.wants_command(&pointer.command);
             if !is_wanted || self.brought_forward_ms(pointer.due) != i128::from(downtime_ms) {
                 continue;
             }
@@ -214,7 +192,7 @@ impl Search<'_> {
             let Some((_, name)) = tail.split_once('/') else { continue };
             if let Some(send) = StoredSend::read(self.journal, name).await?
                 && is_next_pointer(&send, name, &pointer.key)
-                && self.wants(&send.record.command.name)
+                && self.filter.wants(&send.record)
             {
                 let index = self.found.partition_point(|earlier| earlier.rank < rank);
                 self.found.insert(index, FoundSend { rank, name: name.to_owned(), send });
@@ -234,10 +212,6 @@ impl Search<'_> {
         let real_ms = self.downtimes.apply(due).signed_ms();
         let is_overdue = real_ms + self.start.shift_ms(due.clock()) < self.start.listed_ms.into();
         if is_overdue { 0 } else { due.signed_ms() - real_ms }
-    }
-
-    fn wants(&self, command: &str) -> bool {
-        self.command.is_none_or(|wanted| wanted == command)
     }
 
     /// The rank at which the next page begins, by the scans so far.

@@ -113,6 +113,8 @@ impl<'a> Sends<'a> {
         let scheduler = &self.0.scheduler;
         let host = &scheduler.node.host;
         let began = host.now();
+        // Do not trust a pause that has just ended.
+        scheduler.commands.pauses.refresh(&scheduler.node).await?;
         let now = Box::pin(Now::at_least_the_leaders(&scheduler.commands)).await?;
         if self.may_run(&send, now, RUNNING_MARGIN).await? {
             let message = format!(
@@ -125,7 +127,7 @@ impl<'a> Sends<'a> {
         let downtimes = Downtimes::read(scheduler.journal()).await?;
         let due = send.due();
         let is_held =
-            self.is_held(name, &send.record.command.name, send.record.incarnation).await?;
+            self.is_held(&send.record, send.offset).await?;
         self.discard_stored(name, send).await?;
 
         // The removal may have taken longer than `RUNNING_MARGIN`, so that the send became due before it was gone.

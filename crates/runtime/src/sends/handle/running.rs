@@ -1,12 +1,13 @@
 //! Decides whether an attempt at a send may be running, on this node or on another one.
 //!
-//! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it has
-//! long been paused or is *held*. A held send does not run until an operator allows it, as after a restore or a start
-//! with `CATGA_HOLD_JOBS`.
+//! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it is
+//! newer than its pause, has long been paused, or is *held*.
+//!
+//! A held send does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`.
 
 use std::time::Duration;
 
-use catga_core::Fault;
+use catga_core::{Fault, Offset};
 
 use super::Sends;
 use crate::command::balance::Workload;
@@ -29,35 +30,39 @@ impl Sends<'_> {
         within: Duration,
     ) -> Result<bool, Fault> {
         let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
-        let SendRecord { id, command, incarnation, .. } = &send.record;
         Ok(is_due_within(send.due(), now, within, &downtimes)
-            && !self.is_held(id, &command.name, *incarnation).await?)
+            && !self.is_held(&send.record, send.offset).await?)
     }
 
-    /// True if no node attempts the send `id` even when it is due, because the send is held or has long been paused.
+    /// True if no node attempts the send even when it is due, because it is held or paused. Its `record` was written at
+    /// `offset`.
     pub(crate) async fn is_held(
         self,
-        id: &str,
-        command: &str,
-        incarnation: u64,
+        record: &SendRecord,
+        offset: Offset,
     ) -> Result<bool, Fault> {
         let scheduler = &self.0.scheduler;
         let commands = &scheduler.commands;
         let limits = &scheduler.node.limits;
+        let command = record.command.name.as_str();
 
         // Count a pause only once it is `settle_time` old. Its recorded time is from before its commit, and the node
         // that runs the send can begin an attempt until it has read the pause. So allow one deadline for the commit,
         // one for that read, and the time of a whole attempt.
         let settle_time = limits.attempt_timeout.saturating_add(limits.deadline.saturating_mul(2));
-        let paused_since_ms = Occurrence::paused_since_ms(self.0, command, id).await?;
+        let paused_since_ms = Occurrence::paused_since_ms(self.0, command, &record.id).await?;
         let is_long_paused = paused_since_ms
             .is_some_and(|ms| scheduler.now().since(Time::new(Clock::Wall, ms)) >= settle_time);
+        // A send that is newer than its pause has never begun: a worker first reads the pauses up to its send.
+        let sent_at = record.sent_at.map_or(offset, Offset);
+        let is_paused_from_start =
+            paused_since_ms.is_some() && commands.pauses.are_older_than(sent_at);
 
         // `CATGA_HOLD_JOBS` counts only if this node is the one that runs the send. A node cannot know whether another
         // node was started with that setting, and must assume that it was not.
         let is_held_here =
             commands.node.supervisor.is_held() && commands.balancer.owns(Workload::Sends(command));
-        Ok(is_long_paused || is_held_here || scheduler.holds(incarnation).await?)
+        Ok(is_long_paused || is_paused_from_start || is_held_here || scheduler.holds(record.incarnation).await?)
     }
 }
 

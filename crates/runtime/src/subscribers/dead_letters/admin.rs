@@ -8,11 +8,13 @@ use std::ops::RangeInclusive;
 use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
 
-use super::overflow::{ALL, read_with_overflow};
+use super::overflow::read_with_overflow;
 use super::queue::DeadLetterQueue;
 use super::requests::{RecordedRequest, latest_discards, requests_after};
 use crate::base::context::{check_incarnation, unchanged};
-use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, ExpectedDeadLetter};
+use crate::base::dead_letter::id::{EventId, LetterId};
+use crate::base::dead_letter::letter::Letter;
+use crate::base::dead_letter::{CHECKS_MAX, DeadLetterRequest, ExpectedDeadLetter};
 use crate::command::Commands;
 use crate::subscribers::Subscriptions;
 use crate::subscribers::cursors::cursor::EventPosition;
@@ -25,29 +27,14 @@ pub(crate) struct SubscriberAdmin<'a> {
 }
 
 impl SubscriberAdmin<'_> {
-    /// Lists the dead letters of `subscriber`, in the order in which they failed.
-    pub(crate) async fn dead_letters(&self, subscriber: &str) -> Result<Vec<DeadLetter>, Fault> {
-        // A follower first catches up, so that the list shows everything that was acknowledged.
-        self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
-        self.applied_dead_letters(subscriber).await
-    }
-
-    /// As [`dead_letters`](Self::dead_letters), for a caller that has confirmed the head of the journal.
-    pub(crate) fn applied_dead_letters<'a>(
-        &'a self,
-        subscriber: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
-        self.applied_dead_letters_in(subscriber, ALL, usize::MAX)
-    }
-
-    /// As [`applied_dead_letters`](Self::applied_dead_letters), but reads little of a long list. The result has at least
-    /// the first `limit` dead letters at `positions`. It may have others, and is not sorted.
+    /// Lists at least the first `limit` dead letters of `subscriber` at `positions`. The result may have others, and is
+    /// not sorted. The caller has confirmed the head of the journal.
     pub(crate) fn applied_dead_letters_in<'a>(
         &'a self,
         subscriber: &'a str,
         positions: RangeInclusive<EventPosition>,
         limit: usize,
-    ) -> BoxFuture<'a, Result<Vec<DeadLetter>, Fault>> {
+    ) -> BoxFuture<'a, Result<Vec<Letter>, Fault>> {
         Box::pin(async move {
             let journal = &*self.commands.node.journal;
 
@@ -67,7 +54,7 @@ impl SubscriberAdmin<'_> {
 
             let runs_on_any_node = self.subscriptions.runs_on_any_node(subscriber, self.commands);
             let unhandled = requests_after(journal, subscriber, progress.requests_upto).await?;
-            Ok(self.list(progress.queue(), &unhandled, runs_on_any_node))
+            Ok(self.list(subscriber, progress.queue(), &unhandled, runs_on_any_node))
         })
     }
 
@@ -75,10 +62,11 @@ impl SubscriberAdmin<'_> {
     /// `runs_on_any_node` is true if some node runs the subscriber.
     fn list(
         &self,
+        subscriber: &str,
         queue: &DeadLetterQueue,
         unhandled: &[RecordedRequest],
         runs_on_any_node: bool,
-    ) -> Vec<DeadLetter> {
+    ) -> Vec<Letter> {
         let is_outage = queue.is_outage();
         let mut letters = Vec::new();
         for entry in &queue.entries {
@@ -95,23 +83,22 @@ impl SubscriberAdmin<'_> {
             let has_retry = runs_on_any_node
                 && (failed.attempts_left > 0 || is_requested(DeadLetterRequest::Retry));
             let is_outage_probe = runs_on_any_node && failed.is_doubtful && is_outage;
-            let request = if is_requested(DeadLetterRequest::Discard) {
-                Some(DeadLetterRequest::Discard)
-            } else {
-                has_retry.then_some(DeadLetterRequest::Retry)
-            };
+            let discarding = is_requested(DeadLetterRequest::Discard);
 
-            letters.push(DeadLetter {
-                event: failed.event_name.clone(),
-                position: self.commands.node.position(failed.position.offset),
-                index: failed.position.index,
-                stream: entry.stream.clone(),
+            let position = self.commands.node.position(failed.position.offset);
+            let event = EventId { source: subscriber, position, index: failed.position.index };
+            letters.push(Letter {
+                message: failed.event_name.clone(),
+                stream: Some(entry.stream.clone()),
                 attempts: failed.attempts,
                 error: failed.last_error.clone(),
-                at: failed.at,
-                parked: entry.parked.count(),
-                is_retried: has_retry || is_outage_probe,
-                request,
+                at: Some(failed.at),
+                waiting: entry.parked.count(),
+                version: failed.attempts.into(),
+                running: has_retry || is_outage_probe,
+                retrying: has_retry && !discarding,
+                discarding,
+                ..Letter::new(LetterId::Subscriber(event))
             });
         }
         letters
@@ -140,7 +127,7 @@ impl SubscriberAdmin<'_> {
         let node = &self.commands.node;
         let event_position = EventPosition { offset: position.offset, index };
         let event = request.event(subscriber, event_position);
-        let is_meant = |letter: &DeadLetter| letter.position == position && letter.index == index;
+        let is_meant = |letter: &Letter| letter.is_at(position, index);
 
         if let Some(expected) = expected {
             for checks in 1.. {
@@ -188,11 +175,11 @@ impl SubscriberAdmin<'_> {
     }
 
     /// A short list that has the dead letter at `position`, if that exists.
-    async fn dead_letters_near(
+    pub(crate) async fn dead_letters_near(
         &self,
         subscriber: &str,
         position: EventPosition,
-    ) -> Result<Vec<DeadLetter>, Fault> {
+    ) -> Result<Vec<Letter>, Fault> {
         self.commands.node.confirmed_head(self.commands.node.limits.deadline).await?;
         self.applied_dead_letters_in(subscriber, position..=position, 1).await
     }

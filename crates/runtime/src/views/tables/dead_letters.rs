@@ -16,7 +16,8 @@ use catga_core::{Offset, Position, StreamName, Timestamp};
 use prost::Message;
 
 use super::held_effect::HeldEffect;
-use crate::base::dead_letter::DeadLetter;
+use crate::base::dead_letter::id::{EventId, LetterId};
+use crate::base::dead_letter::letter::Letter;
 use crate::{Finding, FindingCode};
 
 /// The dead letters of a table, and the effects that are parked behind them.
@@ -178,8 +179,8 @@ impl DeadLetters {
         HeldCounts { failed: self.failed, parked: self.effects.len() - self.failed }
     }
 
-    /// Describes each dead letter for operators. `incarnation` is that of the journal.
-    pub(super) fn list(&self, incarnation: u64) -> Vec<DeadLetter> {
+    /// Describes each dead letter of `table` for operators. `incarnation` is that of the journal.
+    pub(super) fn list(&self, table: &str, incarnation: u64) -> Vec<Letter> {
         let parked_by_stream = self.parked_by_stream();
         let describe = |effect: &HeldEffect| {
             let failure = effect.failure.as_ref()?;
@@ -187,18 +188,18 @@ impl DeadLetters {
             for stream in &effect.streams {
                 parked_offsets.extend_from_slice(&parked_by_stream[&stream]);
             }
-            Some(DeadLetter {
-                event: failure.name.clone(),
-                position: Position { incarnation, partition: 0, offset: Offset(effect.offset) },
-                index: failure.index,
-                stream: StreamName::from_stored(failure.stream.as_str()),
+            let position = Position { incarnation, partition: 0, offset: Offset(effect.offset) };
+            let event = EventId { source: table, position, index: failure.index };
+            Some(Letter {
+                message: failure.name.clone(),
+                stream: Some(StreamName::from_stored(failure.stream.as_str())),
                 attempts: failure.attempts,
                 error: failure.error.clone(),
-                at: Timestamp::from_millis(failure.at_ms),
+                at: Some(Timestamp::from_millis(failure.at_ms)),
                 // A parked effect may share several streams with the dead letter, and must count once.
-                parked: BTreeSet::from_iter(parked_offsets).len(),
-                is_retried: false,
-                request: None,
+                waiting: BTreeSet::from_iter(parked_offsets).len(),
+                version: failure.attempts.into(),
+                ..Letter::new(LetterId::Table(event))
             })
         };
         self.effects.iter().filter_map(describe).collect()

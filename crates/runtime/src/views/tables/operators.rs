@@ -9,7 +9,8 @@ use catga_host::{BoxFuture, timeout};
 use super::TableState;
 use super::requests::{RecordedRequest, Request};
 use crate::base::context::{NodeContext, check_incarnation, unchanged};
-use crate::base::dead_letter::{CHECKS_MAX, DeadLetter, DeadLetterRequest, ExpectedDeadLetter};
+use crate::base::dead_letter::letter::Letter;
+use crate::base::dead_letter::{CHECKS_MAX, DeadLetterRequest, ExpectedDeadLetter};
 use crate::command::Commands;
 
 /// What operators can do with the dead letters of one table.
@@ -20,14 +21,25 @@ pub(crate) struct TableAdmin<'a> {
 
 impl TableAdmin<'_> {
     /// Lists the dead letters, once the table has handled all requests that were recorded before this call.
-    pub(crate) fn list(&self) -> BoxFuture<'_, Result<Vec<DeadLetter>, Fault>> {
+    pub(crate) fn list(&self) -> BoxFuture<'_, Result<Vec<Letter>, Fault>> {
         Box::pin(async move {
             let NodeContext { host, limits, .. } = &*self.commands.node;
             let head = self.commands.node.confirmed_head(limits.deadline).await?;
             // A timeout is no error. While the database is down, the last known dead letters are listed.
             let caught_up = self.table.folded.reach(head.offset);
             let _ = timeout(&**host, limits.visible_wait, caught_up).await;
-            Ok(self.table.dead_letters().list(head.incarnation))
+
+            // Read `folded` first and the dead letters second, so that they reflect every request up to `folded`.
+            let folded = self.table.folded.get();
+            let table = &self.table.definition;
+            let mut letters = self.table.dead_letters().list(table.name, head.incarnation);
+            if folded < head.offset && !letters.is_empty() {
+                let requests = Request::all(&*self.commands.node.journal, table).await?;
+                for letter in &mut letters {
+                    mark_pending_request(letter, &requests, folded);
+                }
+            }
+            Ok(letters)
         })
     }
 
@@ -54,7 +66,7 @@ impl TableAdmin<'_> {
         let is_discard = request == DeadLetterRequest::Discard;
         let event = Request { effect: position.offset, is_discard }.encode(table);
         let is_requested =
-            |letter: &DeadLetter| letter.position == position && letter.index == index;
+            |letter: &Letter| letter.is_at(position, index);
 
         if let Some(expected) = expected {
             for checks in 1.. {
@@ -62,19 +74,12 @@ impl TableAdmin<'_> {
                 let journal = commands.node.current_journal().await?;
                 let no_other_request = unchanged(journal, event.stream.clone()).await?;
 
-                // Call `list` only to wait until the table has handled the earlier requests (unless its database is
-                // down). Then read `folded` first and the dead letters second, so that the dead letters reflect every
-                // request up to `folded`.
-                self.list().await?;
-                let folded = self.table.folded.get();
-                let letters = self.table.dead_letters().list(position.incarnation);
-                let Some(mut letter) = letters.into_iter().find(is_requested) else {
-                    expected.check(None, request)?;
+                let letter = self.list().await?.into_iter().find(is_requested);
+                expected.check(letter.as_ref(), request)?;
+                if letter.is_none() {
                     // The code after the loop reports that there is no such dead letter.
                     break;
-                };
-                mark_pending_request(&mut letter, &Request::all(journal, table).await?, folded);
-                expected.check(Some(&letter), request)?;
+                }
 
                 match commands.append_if(event.clone(), Vec::new(), vec![no_other_request]).await {
                     // Another request came first. It may be for the same dead letter, so the check is repeated.
@@ -99,16 +104,14 @@ impl TableAdmin<'_> {
 
 /// Records in `letter` the newest pending request for it. A request is pending if it comes after `folded`, the offset
 /// that the table has reached.
-fn mark_pending_request(letter: &mut DeadLetter, requests: &[RecordedRequest], folded: Offset) {
-    let pending = requests.iter().rfind(|recorded| {
-        recorded.recorded_at > folded && recorded.request.effect == letter.position.offset
-    });
+fn mark_pending_request(letter: &mut Letter, requests: &[RecordedRequest], folded: Offset) {
+    let effect = letter.position.map(|position| position.offset);
+    let pending = requests
+        .iter()
+        .rfind(|recorded| recorded.recorded_at > folded && Some(recorded.request.effect) == effect);
     let Some(RecordedRequest { request, .. }) = pending else { return };
 
-    letter.is_retried = !request.is_discard;
-    letter.request = Some(if request.is_discard {
-        DeadLetterRequest::Discard
-    } else {
-        DeadLetterRequest::Retry
-    });
+    letter.running = !request.is_discard;
+    letter.retrying = !request.is_discard;
+    letter.discarding = request.is_discard;
 }

@@ -33,7 +33,7 @@ async fn start(host: &Arc<VirtualHost>) -> Bank {
 }
 
 async fn dead_letters(node: &Node) -> String {
-    format!("{:?}", node.sends().dead_letters("", 10).await.expect("readable"))
+    format!("{:?}", node.letters().all().await.expect("readable"))
 }
 
 #[test]

@@ -64,8 +64,8 @@ async fn order(node: &Node, parcel: &str) {
 }
 
 async fn deliver_again(node: &Node) {
-    for letter in node.dead_letters("mail").await.expect("listed") {
-        node.retry_dead_letter("mail", letter.position, letter.index).await.expect("recorded");
+    for letter in node.letters().with_source("mail").all().await.expect("listed") {
+        node.letters().retry(&letter.id).await.expect("recorded");
     }
 }
 

@@ -118,7 +118,7 @@ fn an_inbox_leaves_a_password_at_its_source_and_says_why() {
         let inbox = Inbox::new("in", topic).command::<password::Register>();
         let node = start(&host, password::users().take(inbox)).await;
         host.sleep(Duration::from_mins(6)).await;
-        assert!(node.dead_letters("in").await.expect("listed").is_empty());
+        assert!(node.letters().with_source("in").all().await.expect("listed").is_empty());
         assert!(is_degraded_by(&node, "has a `Password`"), "{:?}", node.health());
     });
 }

@@ -99,8 +99,8 @@ fn subscribers_and_their_dead_letters_hold_a_stream_and_health_names_them() {
         assert_eq!((versions(&node, 1).await, versions(&node, 2).await), (vec![1, 2, 3], vec![3]));
 
         auditors.cluster_fails.store(false, Ordering::Relaxed);
-        let letter = node.dead_letters("audit").await.expect("readable").remove(0);
-        node.retry_dead_letter("audit", letter.position, letter.index).await.expect("requested");
+        let letter = node.letters().with_source("audit").all().await.expect("readable").remove(0);
+        node.letters().retry(&letter.id).await.expect("requested");
         host.sleep(3 * round).await;
         assert_eq!((versions(&node, 1).await, warning()), (vec![3], None));
     });

@@ -69,7 +69,7 @@ async fn count_under_faults(host: Arc<VirtualHost>, is_queue: bool, is_balanced:
     host.sleep(Duration::from_secs(120)).await;
     let expected = Vec::from_iter((1..=COUNT).filter(|number| number % 7 != 0));
     assert_eq!(numbers(&nodes[1]).await, expected, "each once, in order");
-    assert_eq!(nodes[2].dead_letters(IN).await.expect("listed").len() as u64, COUNT / 7);
+    assert_eq!(nodes[2].letters().with_source(IN).all().await.expect("listed").len() as u64, COUNT / 7);
     let (mut published, mut seen) = (broker.topic("events").messages(), BTreeSet::new());
     published.retain(|message| seen.insert(message.id.clone()));
     assert_eq!(numbers_of(&published), expected, "each with one id, in order");
@@ -100,6 +100,6 @@ fn nothing_is_acknowledged_while_the_journal_is_unavailable() {
         cluster.heal();
         wait_until(&nodes[0], "it is acknowledged", async || queue.messages().is_empty()).await;
         assert_eq!(numbers(&nodes[0]).await, [1]);
-        assert_eq!(nodes[0].dead_letters(IN).await, Ok(Vec::new()));
+        assert_eq!(nodes[0].letters().with_source(IN).all().await, Ok(Vec::new()));
     });
 }

@@ -70,7 +70,7 @@ async fn check(path: &Path) {
     copy_dir(&path.join("data"), dir.path());
     broker.topic("commands").push(message("d", &book("a", 4)));
     let node = start(dir.path(), &broker, &broker, true).await;
-    retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+    retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
     wait_until(&node, "it is acknowledged", async || {
         broker.queue("commands").messages().is_empty()
     })
@@ -154,7 +154,7 @@ async fn error_texts_and_digests_of_earlier_releases_are_readable() {
     deliver(&node, &broker, 1, &[("note", "clock")]).await;
     deliver(&node, &broker, 2, &[("note", "plain"), ("retry", "1")]).await;
     assert_eq!(numbers(&node).await, [1, 2]);
-    let letters = node.dead_letters(IN).await.expect("listed");
+    let letters = node.letters().with_source(IN).all().await.expect("listed");
     let [before, after] = &letters[..] else { panic!("{letters:?}") };
     assert!(before.error.contains("a person was erased"), "{before:?}");
     assert!(after.error.contains("the handler has a bug"), "{after:?}");

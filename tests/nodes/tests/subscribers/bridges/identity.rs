@@ -19,7 +19,7 @@ fn take_as(read: fn(Inbox) -> Inbox, messages: Vec<BrokerMessage>) -> (Vec<u64>,
         let node = builder.start().await.expect("it starts");
         wait_until(&node, "all are acknowledged", async || queue.messages().is_empty()).await;
         node.host().sleep(std::time::Duration::from_secs(1)).await;
-        let letters = node.dead_letters(IN).await.expect("the dead letters");
+        let letters = node.letters().with_source(IN).all().await.expect("the dead letters");
         (numbers(&node).await, letters.into_iter().map(|letter| letter.error).collect())
     })
 }

@@ -34,7 +34,7 @@ fn a_message_of_a_queue_counts_once_and_is_acknowledged_also_after_an_ignored_re
         let node = builder.start().await.expect("it starts");
         wait_until(&node, "all are acknowledged", async || queue.messages().is_empty()).await;
         assert_eq!(numbers(&node).await, [1, 2, 1]);
-        assert_eq!(node.dead_letters(IN).await, Ok(Vec::new()));
+        assert_eq!(node.letters().with_source(IN).all().await, Ok(Vec::new()));
     });
 }
 
@@ -90,12 +90,12 @@ fn poison_messages_are_dead_letters_once_and_can_be_retried() {
 
         is_repaired.store(true, Ordering::Relaxed);
         for letter in letters.iter().rev() {
-            retry(&node, IN, letter).await;
+            retry(&node, letter).await;
         }
         let left = wait_until_letters(&node, IN, 3).await;
         assert_eq!(numbers(&node).await, [1, 2, 6, 5, 4]);
         assert!(left[2].error.contains("too large to keep") && left[0].attempts == 2, "{left:?}");
-        discard(&node, IN, &left[0]).await;
+        discard(&node, &left[0]).await;
         wait_until_letters(&node, IN, 2).await;
     });
 }
@@ -120,7 +120,7 @@ fn an_inbox_pauses_while_its_dead_letters_are_at_their_limit() {
         queue.push(booking(1));
         host.sleep(Duration::from_secs(60)).await;
         assert_eq!((numbers(&node).await.len(), queue.messages().len()), (0, 1));
-        discard(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+        discard(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
         assert_eq!(wait_until_counted(&node, 1).await, [1]);
     });
 }
@@ -145,7 +145,7 @@ fn an_inbox_waits_when_keys_run_out_and_forgets_an_id_with_its_key() {
         host.sleep(Duration::from_hours(24)).await;
         queue.push(booking(1));
         assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 3, 1]);
-        assert_eq!(node.dead_letters(IN).await, Ok(Vec::new()));
+        assert_eq!(node.letters().with_source(IN).all().await, Ok(Vec::new()));
     });
 }
 
@@ -224,7 +224,7 @@ fn a_message_that_a_topic_has_twice_counts_once_also_across_a_restart() {
         let letters = wait_until_letters(&node, IN, 1).await;
         assert!(letters[0].error.contains("an earlier message had its id"), "{letters:?}");
         assert!(letters[0].error.contains("add `.ignore_ids()`"), "{letters:?}");
-        retry(&node, IN, &letters[0]).await;
+        retry(&node, &letters[0]).await;
         assert_eq!(wait_until_counted(&node, 4).await, [1, 2, 4, 3]);
     });
 }
@@ -332,7 +332,7 @@ fn the_key_of_a_message_names_its_saga_only_on_request_and_also_in_a_retry() {
             });
             let inbox = if is_keyed { inbox.keyed_sagas() } else { inbox };
             let node = ledger().host(host).take(inbox).start().await.expect("it starts");
-            retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+            retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
             wait_until_counted(&node, 2).await;
             for key in ["order-1", "order-2"] {
                 assert_eq!(node.saga::<Transfer>(key).status().await.is_ok(), is_keyed);

@@ -118,10 +118,10 @@ fn a_rejected_event_holds_its_stream_until_it_is_retried_or_discarded() {
         assert_eq!(numbers_of(&wait_until_published(&node, &topic, 2).await), [3, 7]);
 
         is_repaired.store(true, Ordering::Relaxed);
-        retry(&node, OUT, &letters[0]).await;
-        retry(&node, OUT, &letters[1]).await;
+        retry(&node, &letters[0]).await;
+        retry(&node, &letters[1]).await;
         assert_eq!(wait_until_letters(&node, OUT, 1).await[0].attempts, 2);
-        discard(&node, OUT, &letters[0]).await;
+        discard(&node, &letters[0]).await;
         assert_eq!(numbers_of(&wait_until_published(&node, &topic, 6).await), [3, 7, 4, 5, 2, 6]);
     });
 }

@@ -33,7 +33,7 @@ fn root_keys_hide_the_body_and_a_retry_still_runs_it() {
         let stored = format!("{:?}", failed(&node).await);
         assert!(stored.contains("message `1`") && !stored.contains(ADDRESS), "{stored}");
         is_repaired.store(true, Ordering::Relaxed);
-        retry(&node, IN, &letters[1]).await;
+        retry(&node, &letters[1]).await;
         assert_eq!(wait_until_counted(&node, 1).await, [2]);
         let erased = node.events().of::<catga::PersonErased>().page(1).await.expect("a page");
         assert!(erased.events.is_empty(), "the program has erased no person");
@@ -50,7 +50,7 @@ fn discarded_message_is_forgotten() {
         let letter = wait_until_letters(&node, IN, 1).await.remove(0);
         host.sleep(Duration::from_secs(200)).await;
         assert_eq!(failed(&node).await.len(), 1);
-        discard(&node, IN, &letter).await;
+        discard(&node, &letter).await;
         host.sleep(Duration::from_secs(200)).await;
         assert_eq!(failed(&node).await, [Value::Null; 0]);
     });
@@ -92,8 +92,8 @@ fn restore_erases_a_discarded_message_again_and_keeps_a_retried_one() {
         let letters = wait_until_letters(&node, IN, 2).await;
         node.backup("/backups").await.expect("a backup");
         is_repaired.store(true, Ordering::Relaxed);
-        discard(&node, IN, &letters[0]).await;
-        retry(&node, IN, &letters[1]).await;
+        discard(&node, &letters[0]).await;
+        retry(&node, &letters[1]).await;
         wait_until_letters(&node, IN, 0).await;
         node.backup("/backups").await.expect("a backup");
         node.shutdown().await;
@@ -101,7 +101,7 @@ fn restore_erases_a_discarded_message_again_and_keeps_a_retried_one() {
         let node = start("/new").await;
         node.resume_restored().await.expect("resumed");
         for letter in wait_until_letters(&node, IN, 2).await {
-            retry(&node, IN, &letter).await;
+            retry(&node, &letter).await;
         }
         assert_eq!(wait_until_counted(&node, 1).await, [2]);
     });
@@ -137,18 +137,19 @@ fn a_dead_letter_does_not_outlast_the_root_key_of_an_erased_person() {
         queue.push(message("after", &"no command"));
         let letters = wait_until_letters(&node, IN, 4).await;
 
-        retry(&node, IN, &letters[0]).await;
-        let first = async || node.dead_letters(IN).await.expect("listed").remove(0);
-        wait_until(&node, "the retry has failed", async || !first().await.is_retried).await;
+        retry(&node, &letters[0]).await;
+        let first = async || node.letters().with_source(IN).all().await.expect("listed").remove(0);
+        wait_until(&node, "the retry has failed", async || !first().await.running).await;
         assert!(first().await.error.contains("a person was erased"), "{:?}", first().await);
         node.shutdown().await;
 
         let node = start(&["02", "01"]).await;
         let why = node.rotate_person_keys().await.expect_err("two may have her data").to_string();
-        let named = format!("{} of `in`, {} of `in`", letters[0].position, letters[2].position);
+        let position = |index: usize| letters[index].position.expect("of an event");
+        let named = format!("{} of `in`, {} of `in`", position(0), position(2));
         assert!(why.contains("(2 in all)") && why.contains(&named), "{why}");
         for (settled, left) in [(0, 3), (2, 2)] {
-            discard(&node, IN, &letters[settled]).await;
+            discard(&node, &letters[settled]).await;
             wait_until_letters(&node, IN, left).await;
         }
         node.rotate_person_keys().await.expect("rotated");
@@ -195,7 +196,7 @@ fn only_a_trusted_producer_can_send_personal_data() {
         let are_taken = async || queues.iter().all(|queue| queue.messages().is_empty());
         wait_until(&node, "they are taken", are_taken).await;
         node.host().sleep(Duration::from_secs(2)).await;
-        assert_eq!(node.dead_letters("trusted").await, Ok(Vec::new()));
+        assert_eq!(node.letters().with_source("trusted").all().await, Ok(Vec::new()));
     });
 }
 

@@ -69,7 +69,7 @@ fn message_without_a_version_is_a_dead_letter_until_the_inbox_assumes_one() {
         node.shutdown().await;
 
         let node = run(&host, payments(&cents, inbox().assume_version::<Charge>(1))).await;
-        retry(&node, IN, &letter).await;
+        retry(&node, &letter).await;
         wait_until(&node, "it has run", async || cents.lock().len() == 3).await;
         assert_eq!(*cents.lock(), [600, 7, 500]);
     });
@@ -151,7 +151,7 @@ fn newer_release_without_a_past_schema_does_not_read_a_message_without_a_version
 
         let assuming = inbox().assume_version::<in_cents::Charge>(2);
         let node = run(&host, in_cents::payments(&amounts, assuming)).await;
-        retry(&node, IN, &letter).await;
+        retry(&node, &letter).await;
         wait_until(&node, "it has run", async || *amounts.lock() == [5, 600]).await;
     });
 }
@@ -194,7 +194,7 @@ fn message_with_an_unknown_field_waits_until_the_inbox_ignores_it() {
             let node = run(&host, payments(&cents, inbox())).await;
             wait_until(&node, "it names the field", async || is_degraded_by(&node, "`discount`"))
                 .await;
-            assert_eq!(node.dead_letters(IN).await.expect("listed").len(), 0);
+            assert_eq!(node.letters().with_source(IN).all().await.expect("listed").len(), 0);
             assert_eq!(*cents.lock(), [0; 0]);
             node.shutdown().await;
 
@@ -236,7 +236,7 @@ fn message_of_a_higher_version_waits_and_is_not_overtaken() {
         let node = run(&host, payments(&cents, Inbox::new(IN, queue).command::<Charge>())).await;
         wait_until(&node, "it names the version", async || is_degraded_by(&node, "version 3"))
             .await;
-        assert_eq!(node.dead_letters(IN).await.expect("listed").len(), 0);
+        assert_eq!(node.letters().with_source(IN).all().await.expect("listed").len(), 0);
         assert_eq!(*cents.lock(), [0; 0]);
 
         assert!(node.skip_event(IN));

@@ -56,7 +56,7 @@ pub(super) async fn run(host: &Arc<VirtualHost>, builder: Builder) -> Node {
 }
 
 async fn retry_letter(node: &Node, inbox: &str) {
-    retry(node, inbox, &wait_until_letters(node, inbox, 1).await[0]).await;
+    retry(node, &wait_until_letters(node, inbox, 1).await[0]).await;
 }
 
 #[test]
@@ -198,10 +198,10 @@ async fn dead_letter_without_a_stored_origin_keeps_the_ids_of_its_saga() {
             .await;
     let has_halted = async || {
         host.skip(Duration::from_millis(200));
-        node.dead_letters(IN).await.is_ok_and(|it| it.len() == 2)
+        node.letters().with_source(IN).all().await.is_ok_and(|it| it.len() == 2)
     };
     Wait::secs(60).until_async("the partition is halted", has_halted).await;
-    retry(&node, IN, &wait_until_letters(&node, IN, 2).await[0]).await;
+    retry(&node, &wait_until_letters(&node, IN, 2).await[0]).await;
     assert_eq!(wait_until_counted(&node, 3).await[2..], numbers(&at_once).await);
     node.shutdown().await;
 }
@@ -237,7 +237,7 @@ async fn stored_inbox_keeps_its_topic_its_origins_and_its_erasures() {
     };
     if let Some(dir) = std::env::var_os("GOLDEN_ORIGINS") {
         let node = start(Path::new(&dir), drawing(IN, &[1, 2], true)).await;
-        discard(&node, IN, &wait_until_letters(&node, IN, 2).await[1]).await;
+        discard(&node, &wait_until_letters(&node, IN, 2).await[1]).await;
         wait_until_letters(&node, IN, 1).await;
         node.shutdown().await;
     }

@@ -91,9 +91,9 @@ fn a_send_whose_saga_exists_is_a_dead_letter_and_a_retry_begins_another_saga() {
         let app = TestApp::start_with(&host, CHARGES, with_inboxes).await;
         order_sends(&app, |tx| _ = tx.send(Relay {}));
         deliver_twice(&app).await;
-        let letters = app.node().sends().dead_letters("", 9).await.expect("listed").items;
+        let letters = app.node().letters().all().await.expect("listed");
         assert_eq!((letters.len(), app.partner.calls().len()), (1, 1));
-        app.node().sends().retry(&letters[0].name).await.expect("retried");
+        app.node().letters().retry(&letters[0].id).await.expect("retried");
         app.pass(SECOND).await;
         let payments = app.partner.calls();
         assert_ne!(payments[0], payments[1]);

@@ -50,8 +50,8 @@ fn a_topic_that_begins_again_waits_for_the_choice_of_an_operator() {
             assert_eq!(numbers(&node).await, [1, 2], "the stop outlasts a restart");
             let letter = &wait_until_letters(&node, IN, 1).await[0];
             match is_retried {
-                true => retry(&node, IN, letter).await,
-                false => discard(&node, IN, letter).await,
+                true => retry(&node, letter).await,
+                false => discard(&node, letter).await,
             }
             host.sleep(Duration::from_secs(60)).await;
             assert_eq!(numbers(&node).await, expected);
@@ -213,7 +213,7 @@ fn a_pause_restarts_the_retry_period_of_an_inbox() {
         node.pauses().resume(Pausable::Subscriber, IN).await.expect("resumed");
         for (minutes, letters) in [(4, 0), (2, 1)] {
             host.sleep(Duration::from_mins(minutes)).await;
-            assert_eq!(node.dead_letters(IN).await.expect("listed").len(), letters);
+            assert_eq!(node.letters().with_source(IN).all().await.expect("listed").len(), letters);
         }
     });
 }

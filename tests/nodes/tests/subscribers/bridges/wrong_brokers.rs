@@ -23,8 +23,8 @@ fn no_choice_repeats_a_message_once_the_address_is_right_again() {
                     if settles {
                         let letter = &wait_until_letters(&node, IN, 1).await[0];
                         match is_retried {
-                            true => retry(&node, IN, letter).await,
-                            false => discard(&node, IN, letter).await,
+                            true => retry(&node, letter).await,
+                            false => discard(&node, letter).await,
                         }
                         host.sleep(Duration::from_secs(30)).await;
                     }
@@ -33,7 +33,7 @@ fn no_choice_repeats_a_message_once_the_address_is_right_again() {
                 let node = run(&host, booking(IN, &[1, 2, 3, 4, 5])).await;
                 if is_early && wrong.len() > 3 {
                     // It has read further in the wrong topic, so this one may be a copy of that.
-                    retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+                    retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
                     host.sleep(Duration::from_secs(30)).await;
                 }
                 let skipped = if is_retried { 0 } else { wrong.len().min(3) };
@@ -54,7 +54,7 @@ fn a_second_stop_at_wrong_brokers_keeps_the_first_bookmark() {
             let node = run(&host, booking(IN, topic)).await;
             host.sleep(Duration::from_secs(30)).await;
             if node.health().degraded.iter().any(|finding| finding.contains(IN)) {
-                retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+                retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
                 host.sleep(Duration::from_secs(30)).await;
             }
             node.shutdown().await;
@@ -104,10 +104,10 @@ fn a_wrong_topic_that_begins_beyond_the_bookmark_repeats_nothing() {
         run(&host, booking(IN, &[1, 2])).await.shutdown().await;
         let wrong = Source::Topic(Arc::new(Trimmed(topic_of("commands", &[5, 6, 7, 8, 9]), 4)));
         let node = run(&host, ledger().take(Inbox::new(IN, wrong).command::<Book>())).await;
-        discard(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+        discard(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
         node.shutdown().await;
         let node = run(&host, booking(IN, &[1, 2, 3])).await;
-        retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+        retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
         host.sleep(Duration::from_secs(30)).await;
         assert_eq!(numbers(&node).await, [1, 2, 9, 3]);
     });
@@ -119,7 +119,7 @@ fn a_new_topic_is_read_whole_although_it_has_grown_past_the_former_offset() {
         run(&host, booking(IN, &[1, 2])).await.shutdown().await;
         run(&host, booking(IN, &[])).await.shutdown().await;
         let node = run(&host, booking(IN, &[3, 4, 5])).await;
-        retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+        retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
         assert_eq!(wait_until_counted(&node, 5).await, [1, 2, 3, 4, 5]);
     });
 }
@@ -138,7 +138,7 @@ async fn stored_partition_knows_its_former_bookmark() {
     }
     let dir = copy_of("bridges-former");
     let node = start_in(dir.path(), booking(IN, &[1, 2, 3])).await;
-    retry(&node, IN, &wait_until_letters(&node, IN, 1).await[0]).await;
+    retry(&node, &wait_until_letters(&node, IN, 1).await[0]).await;
     assert_eq!(wait_until_counted(&node, 3).await, [1, 2, 3]);
     node.shutdown().await;
 }

@@ -61,7 +61,7 @@ fn only_the_first_attempt_that_hangs_delays_other_streams() {
         host.sleep(Duration::from_secs(199)).await;
         assert_eq!(printed.load(Ordering::Relaxed), 3);
         host.sleep(Duration::from_secs(600)).await;
-        let letters = node.dead_letters("printer").await.expect("listed");
+        let letters = node.letters().with_source("printer").all().await.expect("listed");
         assert_eq!((letters.len(), printed.load(Ordering::Relaxed)), (6, 3));
     });
 }
@@ -185,7 +185,7 @@ fn effect_that_exceeds_the_log_is_a_dead_letter_after_one_attempt() {
         let node = builder.start().await.expect("it starts");
         node.send(OrderItem { parcel: "a".to_owned(), number: 20 }).await.expect("ordered");
         Wait::secs(5).until("it gives up", || node.subscribers()[0].dead_letters == 1).await;
-        let letter = node.dead_letters("fan-out").await.expect("listed").remove(0);
+        let letter = node.letters().with_source("fan-out").all().await.expect("listed").remove(0);
         assert!(letter.attempts == 1 && letter.error.contains("limit"), "{letter:?}");
     });
 }
@@ -214,7 +214,7 @@ fn permanent_faults_are_neither_retried_nor_an_outage() {
         Wait::secs(1).until("it gives up", || node.subscribers()[0].dead_letters == 6).await;
         node.send(OrderItem { parcel: "denied".to_owned(), number: 6 }).await.expect("ordered");
         Wait::secs(600).until("it gives up", || node.subscribers()[0].dead_letters == 7).await;
-        let letters = node.dead_letters("labels").await.expect("listed");
+        let letters = node.letters().with_source("labels").all().await.expect("listed");
         let attempts: Vec<_> = letters.iter().map(|letter| letter.attempts).collect();
         assert_eq!(attempts, [1, 1, 1, 1, 1, 1, 10]);
     });
@@ -289,8 +289,9 @@ fn subscriber_raises_its_time_limit() {
             node.send(OrderItem { parcel: number.to_string(), number }).await.expect("ordered");
         }
         host.sleep(Duration::from_hours(1)).await;
-        let letters = node.dead_letters("report").await.expect("listed");
-        assert_eq!(letters.iter().map(|it| it.stream.as_str()).collect::<Vec<_>>(), ["parcel/21"]);
+        let letters = node.letters().with_source("report").all().await.expect("listed");
+        let streams = letters.iter().flat_map(|it| &it.stream);
+        assert_eq!(Vec::from_iter(streams.map(|it| it.as_str())), ["parcel/21"]);
     });
 }
 
@@ -309,7 +310,7 @@ fn event_at_which_the_process_keeps_ending_becomes_a_dead_letter() {
             let is_decided = || gave_up() || probe.numbers("ship").len() > starts;
             cluster.wait_until("it is attempted or given up", is_decided).await;
             if gave_up() {
-                let letter = node.dead_letters("ship").await.expect("listed").remove(0);
+                let letter = node.letters().with_source("ship").all().await.expect("listed").remove(0);
                 return assert!(letter.error.contains("the process has ended"), "{letter:?}");
             }
             cluster.kill(0).await;

@@ -109,15 +109,15 @@ fn cursor_and_parked_events_survive_a_restart() {
         node.shutdown().await;
         let node = start().await;
         probe.fail_only([]);
-        let letters = node.dead_letters("ship").await.expect("listed");
-        assert_eq!((letters.len(), letters[0].attempts, letters[0].parked), (1, 2, 1));
+        let letters = node.letters().with_source("ship").all().await.expect("listed");
+        assert_eq!((letters.len(), letters[0].attempts, letters[0].waiting), (1, 2, 1));
         let letter = &letters[0];
-        node.retry_dead_letter("ship", letter.position, letter.index).await.expect("asked for");
+        node.letters().retry(&letter.id).await.expect("asked for");
         Wait::secs(600).until("all came", || probe.numbers("ship").ends_with(&[1, 2])).await;
         host.sleep(Duration::from_secs(5)).await;
         assert_eq!(probe.numbers("ship"), [1, 1, 3, 4, 1, 2]);
         assert_eq!(probe.numbers("notify"), [1, 1, 2, 3, 4]);
         assert_eq!(node.ask(GetParcelHistory).await.expect("a ledger").shipped, [3, 4, 1, 2]);
-        assert_eq!(node.dead_letters("notify").await.expect("listed").len(), 1);
+        assert_eq!(node.letters().with_source("notify").all().await.expect("listed").len(), 1);
     });
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga::admin::DeadLetter;
+use catga::admin::Letter;
 use catga::prelude::*;
 use catga::status::SubscriberStatus;
 use catga::{Limits, ReadLevel};
@@ -62,8 +62,8 @@ impl ParcelShop {
         self.shipped().await
     }
 
-    pub(crate) async fn letters(&self, subscriber: &str) -> Vec<DeadLetter> {
-        self.nodes[2].dead_letters(subscriber).await.expect("it can be told on every node")
+    pub(crate) async fn letters(&self, subscriber: &str) -> Vec<Letter> {
+        self.nodes[2].letters().with_source(subscriber).all().await.expect("it can be told on every node")
     }
 
     /// Waits for these numbers of dead letters and parked events.
@@ -80,8 +80,8 @@ impl ParcelShop {
         of_all.into_iter().find(|it| it.name == subscriber && it.is_owner)
     }
 
-    pub(crate) async fn retry(&self, subscriber: &str, letter: &DeadLetter) {
-        let asked = self.nodes[2].retry_dead_letter(subscriber, letter.position, letter.index);
+    pub(crate) async fn retry(&self, letter: &Letter) {
+        let asked = self.nodes[2].letters().retry(&letter.id);
         asked.await.expect("it can be asked for on every node");
     }
 }

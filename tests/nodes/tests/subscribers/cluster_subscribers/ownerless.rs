@@ -51,7 +51,7 @@ async fn rename(host: &Arc<VirtualHost>) -> (Node, Arc<DeliveryProbe>) {
 fn subscriber_that_a_release_drops_is_a_finding_until_it_is_removed() {
     catga_testkit::run(51, async |host| {
         let (node, _) = rename(&host).await;
-        assert_eq!(node.dead_letters("ship").await.expect("listed").len(), 1);
+        assert_eq!(node.letters().with_source("ship").all().await.expect("listed").len(), 1);
         let listed = node.ownerless_subscribers().await.expect("listed").remove(0);
         assert_eq!((listed.name.as_str(), listed.dead_letters, listed.parked), ("ship", 1, 1));
         let code = async |name| node.remove_subscriber(name).await.map_err(|fault| fault.code());
@@ -72,11 +72,11 @@ fn event_that_a_dropped_subscriber_was_retrying_is_listed() {
         order(&node, "a", 1).await;
         let is_deferred = || node.health().findings.iter().any(|it| it.code == "delivery-failing");
         Wait::secs(60).until("it is deferred", is_deferred).await;
-        assert_eq!(node.dead_letters("ship").await.expect("listed").len(), 0);
+        assert_eq!(node.letters().with_source("ship").all().await.expect("listed").len(), 0);
         node.shutdown().await;
         let node = start(parcels(&probe, "node1", &[])).await;
         assert_eq!(node.ownerless_subscribers().await.expect("listed")[0].dead_letters, 1);
-        assert_eq!(node.dead_letters("ship").await.expect("listed").len(), 1);
+        assert_eq!(node.letters().with_source("ship").all().await.expect("listed").len(), 1);
     });
 }
 
@@ -94,8 +94,8 @@ fn successor_gets_each_event_that_neither_has_processed_once() {
         };
         tokio::join!(node.shutdown(), release);
         let node = start(parcels(&probe, "node1", &["late"])).await;
-        let letter = node.dead_letters("late").await.expect("listed").remove(0);
-        node.retry_dead_letter("late", letter.position, letter.index).await.expect("recorded");
+        let letter = node.letters().with_source("late").all().await.expect("listed").remove(0);
+        node.letters().retry(&letter.id).await.expect("recorded");
         order(&node, "a", 6).await;
         Wait::secs(60).until("all came", || probe.numbers("late").contains(&6)).await;
         assert_eq!(probe.numbers("late"), [5, 4, 1, 2, 6]);

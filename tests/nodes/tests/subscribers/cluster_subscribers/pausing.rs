@@ -38,7 +38,7 @@ fn subscriber_pauses_at_its_limits() {
         assert!(is_paused(&shop, 1) && !is_paused(&shop, 0));
         shop.probe.fail_only([]);
         let letter = shop.letters("ship").await.remove(0);
-        shop.retry("ship", &letter).await;
+        shop.retry(&letter).await;
         assert_eq!(shop.shipped_in_the_end(&host, 5).await, [1, 2, 3, 4, 5]);
         assert_eq!(shop.owner("ship").expect("owned").state, SubscriberState::Running);
 
@@ -53,7 +53,7 @@ fn subscriber_pauses_at_its_limits() {
         shop.cluster.wait_until("it pauses", || is_paused(&shop, 0)).await;
         assert_eq!(shop.probe.numbers("notify"), [1, 2, 3]);
         let letter = shop.letters("notify").await.remove(1);
-        let discarded = shop.nodes[0].discard_dead_letter("notify", letter.position, letter.index);
+        let discarded = shop.nodes[0].letters().discard(&letter.id);
         discarded.await.expect("asked for");
         shop.cluster
             .wait_until("it goes on", || shop.probe.numbers("notify") == [1, 2, 3, 4])

@@ -17,8 +17,9 @@ pub(super) fn findings(node: &Node) -> Vec<&'static str> {
 
 /// The stream, the index, the attempts and the parked effects of each dead letter.
 async fn letters(node: &Node) -> Vec<(String, u32, u32, usize)> {
-    let letters = node.dead_letters("sales").await.expect("listed");
-    letters.iter().map(|it| (it.stream.to_string(), it.index, it.attempts, it.parked)).collect()
+    let letters = node.letters().with_source("sales").all().await.expect("listed");
+    let stream = |it: &catga::admin::Letter| it.stream.as_ref().expect("of an event").to_string();
+    letters.iter().map(|it| (stream(it), it.index, it.attempts, it.waiting)).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,15 +40,14 @@ async fn a_failed_effect_holds_back_only_its_streams_until_it_is_discarded() {
     assert!(finding.message.contains("CHECK constraint failed: cents >= 0"), "{finding}");
     sell(&node, "rice", &[1]).await;
 
-    let position = node.dead_letters("sales").await.expect("listed")[0].position;
-    node.retry_dead_letter("sales", position, 1).await.expect("requested");
+    let id = node.letters().with_source("sales").all().await.expect("listed").remove(0).id;
+    node.letters().retry(&id).await.expect("requested");
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 2, 1)]);
-    let id = format!("table:sales:{position}.1");
     let retry = || node.letters().retry_version(&id, 2);
     let (one, other) = tokio::join!(retry(), retry());
     assert_ne!(one.is_ok(), other.is_ok(), "{one:?} {other:?}");
     assert_eq!(letters(&node).await, [("till/tea".to_owned(), 1, 3, 1)]);
-    node.discard_dead_letter("sales", position, 1).await.expect("requested");
+    node.letters().discard(&id).await.expect("requested");
     assert_eq!(letters(&node).await, []);
     let all = vec![sale("milk", 1, 2), sale("rice", 1, 1), sale("tea", 1, 7)];
     assert_eq!(node.ask(GetSales {}).await, Ok(all.clone()));
@@ -65,10 +65,12 @@ async fn the_letters_of_a_node_include_those_of_its_tables() {
     let node = start_v2(dir.path(), 9).await;
     sell(&node, "tea", &[5, -1]).await;
     sell(&node, "tea", &[7]).await;
-    let position = node.dead_letters("sales").await.expect("listed")[0].position;
+    let position = node.letters().with_source("sales").all().await.expect("listed")[0].position;
+    let position = position.expect("of an event");
     let letter = node.letters().list("", 10).await.expect("listed").items.remove(0);
     assert_eq!(letter.id, format!("table:sales:{position}.1"));
     assert_eq!((letter.kind, letter.waiting), (catga::admin::LetterKind::Table, 1));
+    assert_eq!(node.projections().iter().map(|it| it.dead_letters).sum::<usize>(), 1);
 
     node.letters().retry(&letter.id).await.expect("requested");
     let stale = node.letters().discard_version(&letter.id, letter.version).await;
@@ -104,9 +106,9 @@ async fn a_retry_stores_the_effect_and_then_those_behind_it() {
     for cents in [1, 2] {
         sell(&node, "tea", &[cents]).await;
     }
-    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
+    let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
     database.execute_batch("drop index prices").expect("dropped");
-    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    node.letters().retry(&letter.id).await.expect("requested");
     assert_eq!(letters(&node).await, []);
     assert_eq!(node.ask(GetSales {}).await, node.ask(GetSalesInMemory {}).await);
     assert_eq!(findings(&node), [""; 0], "no effect has overtaken them");
@@ -140,8 +142,8 @@ async fn a_discard_ends_the_stop_of_a_table_whose_dead_letters_are_full() {
         }
         assert_eq!(findings(&node), ["table-stopped", "table-dead-letters"]);
         for left in [1, 0] {
-            let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-            node.discard_dead_letter("sales", letter.position, letter.index)
+            let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
+            node.letters().discard(&letter.id)
                 .await
                 .expect("requested");
             wait_until("the table runs again", || findings(&node).len() == left).await;
@@ -165,8 +167,8 @@ async fn any_number_of_effects_wait_behind_a_dead_letter() {
     node.shutdown().await;
     let node = start_v2(dir.path(), 2).await;
     for (milk, tea) in [(1, 4), (1, 9), (2, 9)] {
-        let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-        node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+        let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
+        node.letters().discard(&letter.id).await.expect("requested");
         letters(&node).await;
         let rows = vec![sale("milk", 1, milk), sale("rice", 1, 1), sale("tea", 1, tea)];
         assert_eq!(node.ask(GetOldSales {}).await, Ok(rows));
@@ -316,8 +318,8 @@ async fn a_request_lets_a_stopped_table_hold_only_one_more_effect() {
         sell(&node, sku, &[-1]).await;
     }
     let (stopped, letter) =
-        (node.health().degraded, node.dead_letters("sales").await.expect("listed").remove(0));
-    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+        (node.health().degraded, node.letters().with_source("sales").all().await.expect("listed").remove(0));
+    node.letters().retry(&letter.id).await.expect("requested");
     wait_until("it has moved", || node.health().degraded[0] != stopped[0]).await;
     assert_eq!(letters(&node).await, [("till/a".into(), 0, 2, 0), ("till/b".into(), 0, 1, 0)]);
 }

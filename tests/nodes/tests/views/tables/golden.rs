@@ -25,11 +25,11 @@ async fn check(path: &Path) {
     let node = start(dir.path()).await;
     assert_eq!(node.ask(GetOldSales {}).await, Ok(vec![sale("milk", 1, 2)]));
     assert!(node.health().findings.iter().all(|it| it.code != "view-unproven"));
-    let [letter] = &node.dead_letters("sales").await.expect("listed")[..] else {
+    let [letter] = &node.letters().with_source("sales").all().await.expect("listed")[..] else {
         panic!("not one")
     };
     let failed_at = std::fs::read_to_string(path.join("failed-at.txt")).expect("a time");
-    assert_eq!((letter.at.to_string(), letter.parked), (failed_at, 1), "it is not rebuilt");
+    assert_eq!((letter.at.expect("known").to_string(), letter.waiting), (failed_at, 1), "it is not rebuilt");
     node.send(SellFirst { sku: "tea".into() }).await.expect_err("the table lacks its row");
     sell(&node, "rice", &[1]).await;
     node.shutdown().await;
@@ -50,8 +50,8 @@ async fn data_of_this_build_is_readable() {
     for (sku, cents) in [("milk", 2), ("tea", -1), ("tea", 7)] {
         sell(&node, sku, &[cents]).await;
     }
-    let failed_at = node.dead_letters("sales").await.expect("listed")[0].at;
-    std::fs::write(path.join("failed-at.txt"), failed_at.to_string()).expect("written");
+    let failed_at = node.letters().with_source("sales").all().await.expect("listed")[0].at;
+    std::fs::write(path.join("failed-at.txt"), failed_at.expect("known").to_string()).expect("written");
     node.shutdown().await;
     check(&path).await;
 }
@@ -107,9 +107,9 @@ async fn unlisted_effects_and_the_findings_of_schedules_are_readable() {
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/unlisted"), dir.path());
     let node = start_troubled(dir.path(), RARELY).await;
-    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-    assert_eq!(letter.parked, 2);
-    node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
-    assert!(node.dead_letters("sales").await.expect("listed").is_empty());
+    let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
+    assert_eq!(letter.waiting, 2);
+    node.letters().discard(&letter.id).await.expect("requested");
+    assert!(node.letters().with_source("sales").all().await.expect("listed").is_empty());
     assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, 4)]));
 }

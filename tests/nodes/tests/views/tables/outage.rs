@@ -98,7 +98,7 @@ fn a_subscriber_waits_for_its_table() {
         is_down.store(true, Ordering::Relaxed);
         sell(&node, "tea", &[1]).await;
         host.sleep(Duration::from_secs(300)).await;
-        assert_eq!(node.dead_letters("audit").await, Ok(Vec::new()));
+        assert_eq!(node.letters().with_source("audit").all().await, Ok(Vec::new()));
         let reasons = node.health().degraded;
         assert!(reasons.iter().any(|it| it.contains("`audit` cannot continue")), "{reasons:?}");
         is_down.store(false, Ordering::Relaxed);

@@ -38,9 +38,9 @@ async fn start(dir: &Path, parked: usize) -> Node {
 }
 
 async fn discard_last(node: &Node) {
-    let letter = node.dead_letters("sales").await.expect("listed").pop().expect("a letter");
-    node.discard_dead_letter("sales", letter.position, letter.index).await.expect("requested");
-    node.dead_letters("sales").await.expect("handled");
+    let letter = node.letters().with_source("sales").all().await.expect("listed").pop().expect("a letter");
+    node.letters().discard(&letter.id).await.expect("requested");
+    node.letters().with_source("sales").all().await.expect("handled");
 }
 
 /// `GOLDEN_RELEASE=DIR` writes such a directory.
@@ -85,8 +85,8 @@ async fn a_retry_that_fails_again_does_not_fill_a_batch() {
     for cents in [-1, 1, 2, 3] {
         sell(&node, "milk", &[cents]).await;
     }
-    let letter = node.dead_letters("sales").await.expect("listed").remove(0);
-    node.retry_dead_letter("sales", letter.position, letter.index).await.expect("requested");
+    let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
+    node.letters().retry(&letter.id).await.expect("requested");
     discard_last(&node).await;
     assert_eq!(node.ask(GetSales {}).await, Ok((1..=3).map(|it| sale("milk", 1, it)).collect()));
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::admin::LetterKind;
 use catga::prelude::*;
 use catga::status::SagaState;
 use catga::{FaultCode, Message};
@@ -142,9 +143,9 @@ async fn visit(node: Node, world: Arc<World>) -> Result<(), Fault> {
             handle.cancel("it looks like fraud").await?;
         }
     }
-    for letter in node.sends().dead_letters("", 1_000).await?.items {
+    for letter in node.letters().with_kinds(&[LetterKind::Send]).all().await? {
         world.host.trace().note(format_args!("operator at {letter:?}"));
-        node.sends().retry(&letter.name).await?;
+        node.letters().retry(&letter.id).await?;
     }
     Ok(())
 }

@@ -219,7 +219,7 @@ async fn a_row_with_a_tenant_is_a_dead_letter_until_the_program_has_tenants() {
 
     let builder = ledger().separate_tenants().take(db.inbox());
     let node = builder.data_dir(dir.path()).start().await.expect("it starts");
-    node.retry_dead_letter(IN, letter.position, letter.index).await.expect("requested");
+    node.letters().retry(&letter.id).await.expect("requested");
     assert_eq!(wait_until_counted(&node, 1).await, [1]);
     node.shutdown().await;
 }
@@ -278,7 +278,7 @@ async fn a_dead_letter_keeps_its_options() {
 
     let node = start(db.inbox()).await;
     for letter in wait_until_letters(&node, IN, 2).await {
-        node.retry_dead_letter(IN, letter.position, letter.index).await.expect("requested");
+        node.letters().retry(&letter.id).await.expect("requested");
     }
     wait_until_letters(&node, IN, 0).await;
     assert_eq!(number_of_send(&node, "n").await, 1);

@@ -28,7 +28,7 @@ async fn rows_of_a_new_command_wait_with_their_keys_and_hold_up_no_others() {
     db.run(&format!("{}; {}", transfer("1", 5001), transfer("other", 5002))).await;
     assert_eq!(wait_until_counted(&former, 1).await, [5002]);
     db.wait_until("select key from catga.taken", "other").await;
-    assert!(former.dead_letters(IN).await.expect("a list").is_empty());
+    assert!(former.letters().with_source(IN).all().await.expect("a list").is_empty());
     former.shutdown().await;
 
     let next = start(db.inbox()).await;
@@ -70,7 +70,7 @@ async fn a_newer_version_is_reported_until_its_rows_are_gone() {
     WAIT.until("the health names the rows", || is_degraded_by(&node, report)).await;
     db.wait_until("select key from catga.commands", "1 1").await;
     assert_eq!(numbers(&node).await, [2]);
-    assert!(node.dead_letters(IN).await.expect("a list").is_empty());
+    assert!(node.letters().with_source(IN).all().await.expect("a list").is_empty());
     db.run("delete from catga.commands where version = 2").await;
     WAIT.until("the finding has ended", || !is_degraded_by(&node, report)).await;
 }

@@ -12,11 +12,11 @@ use std::fmt;
 
 use catga_core::{Fault, Offset, Position};
 
-use crate::HistoryCursor;
+use crate::base::history_cursor::HistoryCursor;
 
 /// The parts of an id.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum LetterId<'a> {
+pub(crate) enum LetterId<'a> {
     Subscriber(EventId<'a>),
     Table(EventId<'a>),
     /// The name of the send.
@@ -25,22 +25,22 @@ pub(super) enum LetterId<'a> {
 
 /// An event that has failed in the subscriber or the table `source`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct EventId<'a> {
-    pub(super) source: &'a str,
-    pub(super) position: Position,
-    pub(super) index: u32,
+pub(crate) struct EventId<'a> {
+    pub(crate) source: &'a str,
+    pub(crate) position: Position,
+    pub(crate) index: u32,
 }
 
 /// The place of a dead letter in a listing. It has no incarnation, so a page can be continued after a restore.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank<'a> {
+pub(crate) enum Rank<'a> {
     Subscriber(&'a str, Offset, u32),
     Table(&'a str, Offset, u32),
     Send(&'a str),
 }
 
 impl<'a> LetterId<'a> {
-    pub(super) fn parse(text: &'a str) -> Result<Self, Fault> {
+    pub(crate) fn parse(text: &'a str) -> Result<Self, Fault> {
         let parsed = match text.split_once(':') {
             Some(("subscriber", rest)) => EventId::parse(rest).map(Self::Subscriber),
             Some(("table", rest)) => EventId::parse(rest).map(Self::Table),
@@ -54,7 +54,7 @@ impl<'a> LetterId<'a> {
         })
     }
 
-    pub(super) fn rank(self) -> Rank<'a> {
+    pub(crate) fn rank(self) -> Rank<'a> {
         match self {
             Self::Subscriber(event) => {
                 Rank::Subscriber(event.source, event.position.offset, event.index)

@@ -3,25 +3,25 @@
 //! Subscribers, tables and sends each store their dead letters in their own way. This file has the public methods,
 //! which pass each request to the feature that the id names.
 //!
-//! - [`letter`] has the types that programs and operators see.
-//! - [`id`] reads and writes ids.
 //! - [`queue`] reaches the dead letters of one subscriber or table.
-//! - [`listing`] finds the dead letters of all features, and counts them.
+//! - [`listing`] finds the dead letters of all features.
+//! - [`groups`] counts them.
 
-mod id;
-mod letter;
+mod groups;
 mod listing;
-pub(super) mod queue;
+mod queue;
+
+use std::ops::ControlFlow;
 
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 
-use self::id::LetterId;
-pub use self::letter::{Letter, LetterGroup, LetterKind};
+pub use self::groups::LetterGroup;
+use self::groups::Groups;
 use self::queue::EventQueue;
-use super::Node;
-use crate::Listing;
+use crate::base::dead_letter::id::LetterId;
 use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
+use crate::{Letter, LetterKind, Listing, Node};
 
 /// Lists, retries and discards the dead letters of subscribers, bridges, tables and sends. Get it from
 /// [`Node::letters`].
@@ -31,7 +31,7 @@ use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 /// ```
 /// # async fn example(node: catga::Node) -> Result<(), catga::Fault> {
 /// let refused = node.letters().with_source("mail").with_cause("refused");
-/// for letter in refused.list("", 100).await?.items {
+/// for letter in refused.all().await? {
 ///     node.letters().retry(&letter.id).await?;
 /// }
 /// # Ok(()) }
@@ -43,6 +43,7 @@ pub struct Letters<'a> {
     kinds: &'a [LetterKind],
     source: Option<&'a str>,
     cause: Option<&'a str>,
+    whole_cause: Option<&'a str>,
 }
 
 /// What must hold for a request to be recorded.
@@ -56,11 +57,14 @@ enum Condition {
     Forced,
 }
 
-impl<'a> Letters<'a> {
-    pub(super) fn new(node: &'a Node) -> Self {
-        Self { node, kinds: &[], source: None, cause: None }
+impl Node {
+    /// Lists, retries and discards the dead letters of subscribers, bridges, tables and sends.
+    pub fn letters(&self) -> Letters<'_> {
+        Letters { node: self, kinds: &[], source: None, cause: None, whole_cause: None }
     }
+}
 
+impl<'a> Letters<'a> {
     /// Limits [`list`](Self::list) and [`groups`](Self::groups) to these kinds. An empty slice means all kinds.
     #[must_use]
     pub fn with_kinds(self, kinds: &'a [LetterKind]) -> Self {
@@ -81,6 +85,13 @@ impl<'a> Letters<'a> {
         Self { cause: Some(text), ..self }
     }
 
+    /// Limits [`list`](Self::list) and [`groups`](Self::groups) to the dead letters with exactly this
+    /// [cause](LetterGroup::cause). The cause of one group may be a part of another's.
+    #[must_use]
+    pub fn with_whole_cause(self, cause: &'a str) -> Self {
+        Self { whole_cause: Some(cause), ..self }
+    }
+
     /// Lists at most `limit` dead letters. `from` is `""`, or the `next` of the former page.
     ///
     /// Subscribers and bridges come first, then tables, each by name and with the oldest event first. Sends follow by
@@ -88,17 +99,38 @@ impl<'a> Letters<'a> {
     /// source is a subscriber or a table.
     ///
     /// # Errors
-    /// `invalid-message` if `from` is no id. Also when the journal cannot be read.
+    /// `invalid-message` if `from` is no id, or if nothing has the name of the source. Also when the journal cannot be
+    /// read.
     pub async fn list(self, from: &str, limit: usize) -> Result<Listing<Letter>, Fault> {
         self.page(from, limit).await
     }
 
-    /// Counts the dead letters by source and cause, the largest group first.
+    /// As [`list`](Self::list), but all pages at once. They are all in memory then.
     ///
     /// # Errors
-    /// When the journal cannot be read.
+    /// As for [`list`](Self::list).
+    pub async fn all(self) -> Result<Vec<Letter>, Fault> {
+        let mut letters = Vec::new();
+        let mut add = |letter: Letter| {
+            letters.push(letter);
+            ControlFlow::Continue(())
+        };
+        self.walk(None, &mut add).await?;
+        Ok(letters)
+    }
+
+    /// Counts all the dead letters by source and cause, the largest group first.
+    ///
+    /// # Errors
+    /// As for [`list`](Self::list).
     pub async fn groups(self) -> Result<Vec<LetterGroup>, Fault> {
-        self.count().await
+        let mut groups = Groups::default();
+        let mut add = |letter: Letter| {
+            groups.add(letter);
+            ControlFlow::Continue(())
+        };
+        self.walk(None, &mut add).await?;
+        Ok(groups.largest_first())
     }
 
     /// Returns the dead letter `id`, or `None` if there is none now.

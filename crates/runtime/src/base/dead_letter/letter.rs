@@ -1,10 +1,11 @@
 //! A dead letter of any kind, as programs and operators see it.
 
-use catga_core::{StreamName, Timestamp};
+use catga_core::{Position, StreamName, Timestamp};
 
+use super::id::LetterId;
 use crate::base::error_cause::cause;
 
-/// Work that has failed for good, and waits for a retry or a discard. [`Letters`](super::Letters) lists it.
+/// Work that has failed for good, and waits for a retry or a discard. [`Letters`](crate::Letters) lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Letter {
@@ -18,6 +19,10 @@ pub struct Letter {
     pub message: String,
     /// The stream of the event; `None` for a send.
     pub stream: Option<StreamName>,
+    /// The position of the event's effect; `None` for a send.
+    pub position: Option<Position>,
+    /// The index of the event within that effect, from 0.
+    pub index: u32,
     /// The number of attempts.
     pub attempts: u32,
     /// The last error, which may be shortened.
@@ -32,11 +37,45 @@ pub struct Letter {
     pub running: bool,
     /// True from the request for a retry until it has used all its attempts. The attempts of an outage do not count.
     pub retrying: bool,
-    /// True if a retry would wait, since an operator has paused the source or this node holds its jobs.
+    /// True if its discard is recorded, and its subscriber or table has not carried that out yet.
+    pub discarding: bool,
+    /// True if a retry or the discard of an event would wait, since the source is paused or this node holds its jobs.
     pub held: bool,
 }
 
 impl Letter {
+    /// A dead letter with all that `id` says. The feature that stores it adds the rest.
+    pub(crate) fn new(id: LetterId<'_>) -> Self {
+        let (kind, event) = match id {
+            LetterId::Subscriber(event) => (LetterKind::Subscriber, Some(event)),
+            LetterId::Table(event) => (LetterKind::Table, Some(event)),
+            LetterId::Send(_) => (LetterKind::Send, None),
+        };
+        Self {
+            id: id.to_string(),
+            kind,
+            source: event.map_or("", |event| event.source).to_owned(),
+            message: String::new(),
+            stream: None,
+            position: event.map(|event| event.position),
+            index: event.map_or(0, |event| event.index),
+            attempts: 0,
+            error: String::new(),
+            at: None,
+            waiting: 0,
+            version: 0,
+            running: false,
+            retrying: false,
+            discarding: false,
+            held: false,
+        }
+    }
+
+    /// True if this is the dead letter of the event at `position` and `index`.
+    pub(crate) fn is_at(&self, position: Position, index: u32) -> bool {
+        self.position == Some(position) && self.index == index
+    }
+
     /// The error without its numbers, ids and quoted parts. Dead letters with one cause probably need one remedy.
     ///
     /// `connection refused (os error 111)` becomes `connection refused (os error #)`.
@@ -76,25 +115,4 @@ impl LetterKind {
             Self::Send => "send",
         }
     }
-}
-
-/// The dead letters of one source that have the same cause.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct LetterGroup {
-    /// Their kind.
-    pub kind: LetterKind,
-    /// The name of their subscriber, bridge, table or command.
-    pub source: String,
-    /// Their [cause](Letter::cause). After 1,000 groups, each source has one more group for all its further causes,
-    /// and this is `None` there.
-    pub cause: Option<String>,
-    /// Their number.
-    pub count: usize,
-    /// The number of later events that wait behind them.
-    pub waiting: usize,
-    /// The earliest of their last attempts.
-    pub first: Option<Timestamp>,
-    /// The latest of their last attempts.
-    pub last: Option<Timestamp>,
 }
