@@ -2,7 +2,7 @@
 //! of dead letters, sagas, sends and tenants.
 
 pub use catga_runtime::{
-    Backup, BackupError, Backups, ClearedTenant, ClusterChanges, ClusterView, Letter,
-    LetterGroup, LetterKind, SendFilter, Letters, Listing, MembershipChange, MembershipError, Pausable, Pause,
-    Pauses, People, SagaAnswer, SagaHandle, Sagas, Sends, TenantStreams, Tenants,
+    Backup, BackupError, Backups, ClearedTenant, ClusterChanges, ClusterView, Letter, LetterGroup,
+    LetterKind, Letters, Listing, MembershipChange, MembershipError, Pausable, Pause, Pauses,
+    People, SagaAnswer, SagaHandle, Sagas, SendFilter, Sends, TenantStreams, Tenants,
 };

@@ -98,7 +98,16 @@ pub(crate) async fn run(command: Option<LettersCommand>, target: &Target) -> Don
             let from = from.unwrap_or_default();
             let limit = limit.unwrap_or(100);
             let path = format!("{PATH}?{}from={}&limit={limit}", filter.query(), encoded(&from));
-            let columns = ["id", "message", "stream", "attempts", "waiting", "running", "discarding", "error"];
+            let columns = [
+                "id",
+                "message",
+                "stream",
+                "attempts",
+                "waiting",
+                "running",
+                "discarding",
+                "error",
+            ];
             target.list(&path, "dead letters", &columns).await
         }
         LettersCommand::Retry { ids, filter, all, rate } => {

@@ -78,7 +78,12 @@ impl Target {
 }
 
 /// A page whose `items` are `what`, as text. A page may be empty although a `next` one follows.
-pub(crate) fn page_text(items: &[Value], next: Option<&str>, what: &str, columns: &[&str]) -> String {
+pub(crate) fn page_text(
+    items: &[Value],
+    next: Option<&str>,
+    what: &str,
+    columns: &[&str],
+) -> String {
     let from = next.map(|next| format!("--from {}", quoted(&printable(next))));
     match from {
         None if items.is_empty() => format!("no {what}"),

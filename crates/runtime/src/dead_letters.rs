@@ -16,8 +16,8 @@ use std::ops::ControlFlow;
 use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 
-pub use self::groups::LetterGroup;
 use self::groups::Groups;
+pub use self::groups::LetterGroup;
 use self::queue::EventQueue;
 use crate::base::dead_letter::id::LetterId;
 use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};

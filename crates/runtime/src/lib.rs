@@ -36,7 +36,6 @@ pub use applications::{
     APPLICATION_PREFIX, Export, Exports, Import, ImportHandle, Lost, LostBy, LostJob, NoMessages,
 };
 pub use base::dead_letter::letter::{Letter, LetterKind};
-pub use dead_letters::{LetterGroup, Letters};
 pub use base::failure_events::{DeliveryFailed, SendFailed, SendFailure};
 pub use base::findings::{FindingCode, FindingStore};
 pub use base::history_cursor::{HistoryCursor, ParseCursorError};
@@ -71,6 +70,7 @@ pub use command::people::{BlindIndex, People};
 pub use command::releases::catalog::{
     EntryKind, Refusal, StoredCatalog, StoredEntry, StoredRelease,
 };
+pub use dead_letters::{LetterGroup, Letters};
 pub use history::event_lines::left_behind::LeftBehind;
 pub use history::event_lines::{EventExport, EventImport, ImportProgress};
 #[doc(hidden)]
@@ -136,7 +136,9 @@ pub use sends::ServedState;
 #[doc(hidden)]
 pub use sends::check_schedule;
 pub use sends::schedules::{Schedule, ScheduleStatus};
-pub use sends::{Progress, ProgressReporter, SendSchedule, SendFilter, SendState, SendStatus, Sends};
+pub use sends::{
+    Progress, ProgressReporter, SendFilter, SendSchedule, SendState, SendStatus, Sends,
+};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]

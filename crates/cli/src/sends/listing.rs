@@ -92,7 +92,9 @@ pub(super) async fn backlog(target: &Target) -> Done {
     let report = leader.map_or(&Value::Null, |leader| &leader["report"]);
     let jobs = &report["jobs"];
     if jobs.is_null() {
-        return Err("no leader has reported its count of the sends; try again, or see `status`".into());
+        return Err(
+            "no leader has reported its count of the sends; try again, or see `status`".into()
+        );
     }
 
     let backlogs = items(&jobs["backlogs"]);

@@ -28,8 +28,7 @@ const BY_TIME: QueryParam = QueryParam::flag(
     "Lists them in the order in which they are due, without the dead letters",
 );
 
-const COMMAND: QueryParam =
-    QueryParam::text("command", "Only the sends of this command");
+const COMMAND: QueryParam = QueryParam::text("command", "Only the sends of this command");
 
 const FAILING: QueryParam =
     QueryParam::flag("failing", "Only those that have failed, and are still retried");

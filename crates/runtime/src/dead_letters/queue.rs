@@ -3,8 +3,8 @@
 use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
 
-use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::base::dead_letter::id::Rank;
+use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::base::supervisor::WorkKind;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::dead_letters::overflow::ALL;
@@ -73,7 +73,11 @@ impl<'a> EventQueue<'a> {
     /// since it was removed, has none.
     ///
     /// The caller has confirmed the head of the journal, once for all queues.
-    pub(super) fn list(&self, first: EventPosition, limit: usize) -> BoxFuture<'_, Result<Vec<Letter>, Fault>> {
+    pub(super) fn list(
+        &self,
+        first: EventPosition,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<Vec<Letter>, Fault>> {
         Box::pin(async move {
             let listed = match &self.table {
                 Some(table) => table.list().await,
@@ -122,7 +126,9 @@ impl<'a> EventQueue<'a> {
         } else {
             let admin = self.node.subscriber_admin();
             // Fails for a subscriber that was removed or handed over, whose events would look as if they were delivered.
-            admin.dead_letters_near(self.name, EventPosition { offset: position.offset, index }).await?;
+            admin
+                .dead_letters_near(self.name, EventPosition { offset: position.offset, index })
+                .await?;
             admin.discarded(self.name).await?.contains(&(position.offset, index))
         };
         Ok(is_discarded && position == self.node.0.context.position(position.offset))

@@ -69,7 +69,11 @@ impl SendRuntime {
     ) -> Arc<Self> {
         let metrics = SendMetrics {
             open: metrics.add("sends", "Sends that have not run, as reported by the leader", None),
-            failing: metrics.add("sends_failing", "Waiting sends that keep failing, as reported by the leader", None),
+            failing: metrics.add(
+                "sends_failing",
+                "Waiting sends that keep failing, as reported by the leader",
+                None,
+            ),
             backlogs: BacklogMetrics::new(metrics),
             attempts: metrics.add("send_attempts", "Attempts at sends", None),
             joined_sagas: metrics.add("sagas_joined", "Sends whose key has a saga already", None),

@@ -183,7 +183,7 @@ impl Projections {
                 position: Position { incarnation: journal.incarnation(), partition: 0, offset },
                 behind: applied.0.saturating_sub(offset.0),
                 checkpointed: projector.checkpointed(),
-dead_letters: 0,
+                dead_letters: 0,
                 quarantined: projector.cell.quarantined().cloned(),
             }
         };

@@ -261,7 +261,8 @@ fn an_error_that_quotes_imported_data_does_not_outlast_the_erasure() {
                 Box::pin(shop.machines.assign(ORDERS, builder).start()).await.expect("it starts");
             let error_of = async |subscriber: &str| {
                 shop.pass(MINUTE).await;
-                let mut letters = node.letters().with_source(subscriber).all().await.expect("listed");
+                let mut letters =
+                    node.letters().with_source(subscriber).all().await.expect("listed");
                 letters.pop().expect("a dead letter").error
             };
 

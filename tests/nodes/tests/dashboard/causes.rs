@@ -221,7 +221,9 @@ fn each_effect_of_a_saga_has_the_same_tree_with_its_child_compensation_and_sends
         assert_eq!(tree["causes"][0]["error"], "ship.no-carrier");
         assert_eq!(tree["effects"][0]["principal"], "ann");
 
-        let letter = &site.nodes[0].letters().with_source("refunds").all().await.expect("its dead letters")[0];
+        let letter =
+            &site.nodes[0].letters().with_source("refunds").all().await.expect("its dead letters")
+                [0];
         let discarded = site.nodes[0].letters().discard(&letter.id);
         discarded.await.expect("it is discarded");
         host.sleep(3 * SECOND).await;

@@ -32,7 +32,14 @@ async fn run(builder: Builder, orders: &[u64]) -> Node {
 }
 
 async fn retry(node: &Node) {
-    let letter = node.letters().with_source("ship").all().await.expect("listed").pop().expect("a dead letter");
+    let letter = node
+        .letters()
+        .with_source("ship")
+        .all()
+        .await
+        .expect("listed")
+        .pop()
+        .expect("a dead letter");
     node.letters().retry(&letter.id).await.expect("recorded");
     node.host().sleep(MOMENT).await;
 }
@@ -49,7 +56,14 @@ fn queued_events_of_the_former_type_stay_until_they_are_discarded() {
         assert!(error.contains(r#".retired_subscription("ship", "parcel.ordered")"#), "{error}");
         let node = run(changed().retired_subscription("ship", "parcel.ordered"), &[]).await;
         retry(&node).await;
-        let letter = node.letters().with_source("ship").all().await.expect("listed").pop().expect("it stays");
+        let letter = node
+            .letters()
+            .with_source("ship")
+            .all()
+            .await
+            .expect("listed")
+            .pop()
+            .expect("it stays");
         assert!(letter.error.contains("no longer takes `parcel.ordered`"), "{letter:?}");
         node.letters().discard(&letter.id).await.expect("recorded");
         node.host().sleep(MOMENT).await;
@@ -72,7 +86,13 @@ fn unpublished_events_of_the_former_type_become_dead_letters() {
             .shutdown()
             .await;
         broker.resume();
-        let letters = run(with(outbox()), &[4]).await.letters().with_source("ship").all().await.expect("listed");
+        let letters = run(with(outbox()), &[4])
+            .await
+            .letters()
+            .with_source("ship")
+            .all()
+            .await
+            .expect("listed");
         assert_eq!(Vec::from_iter(letters.iter().map(|it| it.waiting)), [1]);
     });
 }

@@ -224,7 +224,8 @@ async fn start_in(dir: &Path, builder: Builder) -> Node {
 }
 
 async fn wait_until_letters(node: &Node, name: &str, count: usize) {
-    let has_all = async || node.letters().with_source(name).all().await.expect("listed").len() == count;
+    let has_all =
+        async || node.letters().with_source(name).all().await.expect("listed").len() == count;
     Wait::secs(30).until_async("they are dead letters", has_all).await;
 }
 
@@ -258,7 +259,13 @@ async fn check(written: &Path) {
         }
         let has_failed = async || {
             let attempts = if name == "bill" { 2 } else { 3 };
-            node.letters().with_source(name).all().await.expect("listed").iter().all(|it| it.attempts == attempts)
+            node.letters()
+                .with_source(name)
+                .all()
+                .await
+                .expect("listed")
+                .iter()
+                .all(|it| it.attempts == attempts)
         };
         Wait::secs(30).until_async("both have failed again", has_failed).await;
         node.shutdown().await;

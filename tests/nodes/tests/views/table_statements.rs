@@ -334,7 +334,9 @@ fn sql_that_uses_the_clock_or_chance_is_refused_until_it_is_accepted() {
                     Err(why) => return why.to_string(),
                 };
                 node.send(Sell { article: 1 }).await.expect("sold");
-                node.letters().with_source("log").all()
+                node.letters()
+                    .with_source("log")
+                    .all()
                     .await
                     .expect("listed")
                     .into_iter()

@@ -269,8 +269,9 @@ impl FaultyServiceClient {
                     let mut going = self.done.iter().filter(goes);
                     going.find(|trigger| !observations.taken.contains_key(&trigger.nonce)).cloned()
                 };
-                let letters =
-                    node.call(async move |node: Node| node.letters().with_source("faulty").all().await).await;
+                let letters = node
+                    .call(async move |node: Node| node.letters().with_source("faulty").all().await)
+                    .await;
                 last = format!("missing: {missing:?}, dead letters: {letters:?}");
                 let held = match &letters {
                     Some(Ok(letters)) => letters.iter().map(|letter| 1 + letter.waiting).sum(),

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use catga::Message;
+use catga::admin::Letter;
 use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::admin::Letter;
 use fastrand::Rng;
 
 use super::coverage::Case;

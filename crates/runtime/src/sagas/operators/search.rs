@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::awaited::awaited;
 use super::record_scan::ScanEnd;
-use crate::base::unknown_name::check_known;
 use crate::base::race::yield_now;
+use crate::base::unknown_name::check_known;
 use crate::sagas::{SagaFilter, SagaId, SagaRecord, SagaSummary, Sagas};
 
 /// The most sagas on a page.

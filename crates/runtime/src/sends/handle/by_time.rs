@@ -171,7 +171,8 @@ impl Search<'_> {
                 continue;
             };
             let rank = Rank { due_ms: pointer.due.signed_ms() + shift_ms, tail: tail.to_owned() };
-            let is_too_late = self.filter.until.is_some_and(|until| rank.due_ms >= until.as_millis().into());
+            let is_too_late =
+                self.filter.until.is_some_and(|until| rank.due_ms >= until.as_millis().into());
             if is_too_late || self.end().is_some_and(|end| *end <= rank) {
                 break;
             }
@@ -183,7 +184,8 @@ impl Search<'_> {
             pointers += 1;
 
             // A pointer with an empty value names no command.
-            let is_wanted = pointer.command.is_empty() || self.filter.wants_command(&pointer.command);
+            let is_wanted =
+                pointer.command.is_empty() || self.filter.wants_command(&pointer.command);
             if !is_wanted || self.brought_forward_ms(pointer.due) != i128::from(downtime_ms) {
                 continue;
             }

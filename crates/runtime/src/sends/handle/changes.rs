@@ -126,8 +126,7 @@ impl<'a> Sends<'a> {
 
         let downtimes = Downtimes::read(scheduler.journal()).await?;
         let due = send.due();
-        let is_held =
-            self.is_held(&send.record, send.offset).await?;
+        let is_held = self.is_held(&send.record, send.offset).await?;
         self.discard_stored(name, send).await?;
 
         // The removal may have taken longer than `RUNNING_MARGIN`, so that the send became due before it was gone.

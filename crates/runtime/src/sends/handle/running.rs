@@ -36,11 +36,7 @@ impl Sends<'_> {
 
     /// True if no node attempts the send even when it is due, because it is held or paused. Its `record` was written at
     /// `offset`.
-    pub(crate) async fn is_held(
-        self,
-        record: &SendRecord,
-        offset: Offset,
-    ) -> Result<bool, Fault> {
+    pub(crate) async fn is_held(self, record: &SendRecord, offset: Offset) -> Result<bool, Fault> {
         let scheduler = &self.0.scheduler;
         let commands = &scheduler.commands;
         let limits = &scheduler.node.limits;
@@ -62,7 +58,10 @@ impl Sends<'_> {
         // node was started with that setting, and must assume that it was not.
         let is_held_here =
             commands.node.supervisor.is_held() && commands.balancer.owns(Workload::Sends(command));
-        Ok(is_long_paused || is_paused_from_start || is_held_here || scheduler.holds(record.incarnation).await?)
+        Ok(is_long_paused
+            || is_paused_from_start
+            || is_held_here
+            || scheduler.holds(record.incarnation).await?)
     }
 }
 

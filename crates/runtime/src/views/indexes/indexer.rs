@@ -295,7 +295,7 @@ impl NodeIndexer for Indexer {
             position: node.position(folded),
             behind: node.journal.applied().get().0.saturating_sub(folded.0),
             checkpointed: (saved > 0).then_some(Offset(saved)),
-dead_letters: 0,
+            dead_letters: 0,
             quarantined: self.stopped().map(|fault| Quarantined {
                 projection: self.name(),
                 position: node.position(folded.next()),

@@ -65,8 +65,7 @@ impl TableAdmin<'_> {
         let table = &self.table.definition;
         let is_discard = request == DeadLetterRequest::Discard;
         let event = Request { effect: position.offset, is_discard }.encode(table);
-        let is_requested =
-            |letter: &Letter| letter.is_at(position, index);
+        let is_requested = |letter: &Letter| letter.is_at(position, index);
 
         if let Some(expected) = expected {
             for checks in 1.. {

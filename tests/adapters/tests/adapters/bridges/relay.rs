@@ -60,7 +60,11 @@ impl Relay {
         }
         self.book(PHASES[1] + 1, PHASES[2]).await;
         let letters = wait_until_letters(&self.publisher, OUT, 1).await;
-        assert_eq!(letters[0].stream.as_ref().map(|it| it.as_str()), Some("account/large"), "{letters:?}");
+        assert_eq!(
+            letters[0].stream.as_ref().map(|it| it.as_str()),
+            Some("account/large"),
+            "{letters:?}"
+        );
         let mut booked = numbers(&self.publisher).await;
         booked.retain(|number| *number != 999);
         for (node, is_ordered) in &self.takers {

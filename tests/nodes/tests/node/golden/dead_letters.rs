@@ -53,7 +53,9 @@ pub(crate) fn add(builder: Builder, is_writing: bool) -> Builder {
 }
 
 async fn wait_for_count(node: &Node, count: u8) {
-    while node.letters().with_source("post").all().await.expect("listed").len() != usize::from(count) {
+    while node.letters().with_source("post").all().await.expect("listed").len()
+        != usize::from(count)
+    {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -70,7 +72,8 @@ pub(crate) async fn write(node: &Node) {
 
 pub(crate) async fn expect_whole(node: &Node, parked: usize) {
     let letters = node.letters().with_source("post").all().await.expect("listed");
-    let streams: Vec<_> = letters.iter().flat_map(|it| &it.stream).map(|it| it.to_string()).collect();
+    let streams: Vec<_> =
+        letters.iter().flat_map(|it| &it.stream).map(|it| it.to_string()).collect();
     assert_eq!(streams, Vec::from_iter((1..=COUNT).map(|it| format!("golden.letter/{it}"))));
     assert_eq!(letters[0].waiting, parked);
     for letter in letters {

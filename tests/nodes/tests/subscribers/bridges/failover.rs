@@ -69,7 +69,10 @@ async fn count_under_faults(host: Arc<VirtualHost>, is_queue: bool, is_balanced:
     host.sleep(Duration::from_secs(120)).await;
     let expected = Vec::from_iter((1..=COUNT).filter(|number| number % 7 != 0));
     assert_eq!(numbers(&nodes[1]).await, expected, "each once, in order");
-    assert_eq!(nodes[2].letters().with_source(IN).all().await.expect("listed").len() as u64, COUNT / 7);
+    assert_eq!(
+        nodes[2].letters().with_source(IN).all().await.expect("listed").len() as u64,
+        COUNT / 7
+    );
     let (mut published, mut seen) = (broker.topic("events").messages(), BTreeSet::new());
     published.retain(|message| seen.insert(message.id.clone()));
     assert_eq!(numbers_of(&published), expected, "each with one id, in order");

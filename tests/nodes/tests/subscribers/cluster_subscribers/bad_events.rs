@@ -310,7 +310,8 @@ fn event_at_which_the_process_keeps_ending_becomes_a_dead_letter() {
             let is_decided = || gave_up() || probe.numbers("ship").len() > starts;
             cluster.wait_until("it is attempted or given up", is_decided).await;
             if gave_up() {
-                let letter = node.letters().with_source("ship").all().await.expect("listed").remove(0);
+                let letter =
+                    node.letters().with_source("ship").all().await.expect("listed").remove(0);
                 return assert!(letter.error.contains("the process has ended"), "{letter:?}");
             }
             cluster.kill(0).await;

@@ -89,7 +89,12 @@ fn requested_retry_survives_a_failover() {
         shop.cluster.log().elect(Some(2));
         assert_eq!(shop.shipped_in_the_end(&host, 2).await, [1, 3]);
         discard().await.expect("it is none any more");
-        let unknown = shop.nodes[0].letters().with_source("no-such").all().await.expect_err("no such subscriber");
+        let unknown = shop.nodes[0]
+            .letters()
+            .with_source("no-such")
+            .all()
+            .await
+            .expect_err("no such subscriber");
         assert_eq!(unknown.code(), FaultCode::InvalidMessage);
     });
 }

@@ -63,7 +63,12 @@ impl ParcelShop {
     }
 
     pub(crate) async fn letters(&self, subscriber: &str) -> Vec<Letter> {
-        self.nodes[2].letters().with_source(subscriber).all().await.expect("it can be told on every node")
+        self.nodes[2]
+            .letters()
+            .with_source(subscriber)
+            .all()
+            .await
+            .expect("it can be told on every node")
     }
 
     /// Waits for these numbers of dead letters and parked events.

@@ -262,11 +262,10 @@ fn a_table_whose_held_events_were_forgotten_while_no_node_ran_it_is_incomplete()
             assert_eq!(versions(&node, 1).await, [6]);
 
             let node = start(true).await;
-            let letter = node.letters().with_source("one-deposit").all().await.expect("listed").remove(0);
+            let letter =
+                node.letters().with_source("one-deposit").all().await.expect("listed").remove(0);
             let requested = match is_discard {
-                true => {
-                    node.letters().discard(&letter.id).await
-                }
+                true => node.letters().discard(&letter.id).await,
                 false => node.letters().retry(&letter.id).await,
             };
             requested.expect("requested");

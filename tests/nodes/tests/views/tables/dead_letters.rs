@@ -143,9 +143,7 @@ async fn a_discard_ends_the_stop_of_a_table_whose_dead_letters_are_full() {
         assert_eq!(findings(&node), ["table-stopped", "table-dead-letters"]);
         for left in [1, 0] {
             let letter = node.letters().with_source("sales").all().await.expect("listed").remove(0);
-            node.letters().discard(&letter.id)
-                .await
-                .expect("requested");
+            node.letters().discard(&letter.id).await.expect("requested");
             wait_until("the table runs again", || findings(&node).len() == left).await;
         }
         assert_eq!(node.ask(GetSales {}).await, Ok(vec![sale("tea", 1, last)]));
@@ -317,8 +315,10 @@ async fn a_request_lets_a_stopped_table_hold_only_one_more_effect() {
     for sku in ["a", "b", "c", "d", "e"] {
         sell(&node, sku, &[-1]).await;
     }
-    let (stopped, letter) =
-        (node.health().degraded, node.letters().with_source("sales").all().await.expect("listed").remove(0));
+    let (stopped, letter) = (
+        node.health().degraded,
+        node.letters().with_source("sales").all().await.expect("listed").remove(0),
+    );
     node.letters().retry(&letter.id).await.expect("requested");
     wait_until("it has moved", || node.health().degraded[0] != stopped[0]).await;
     assert_eq!(letters(&node).await, [("till/a".into(), 0, 2, 0), ("till/b".into(), 0, 1, 0)]);

@@ -29,7 +29,11 @@ async fn check(path: &Path) {
         panic!("not one")
     };
     let failed_at = std::fs::read_to_string(path.join("failed-at.txt")).expect("a time");
-    assert_eq!((letter.at.expect("known").to_string(), letter.waiting), (failed_at, 1), "it is not rebuilt");
+    assert_eq!(
+        (letter.at.expect("known").to_string(), letter.waiting),
+        (failed_at, 1),
+        "it is not rebuilt"
+    );
     node.send(SellFirst { sku: "tea".into() }).await.expect_err("the table lacks its row");
     sell(&node, "rice", &[1]).await;
     node.shutdown().await;
@@ -51,7 +55,8 @@ async fn data_of_this_build_is_readable() {
         sell(&node, sku, &[cents]).await;
     }
     let failed_at = node.letters().with_source("sales").all().await.expect("listed")[0].at;
-    std::fs::write(path.join("failed-at.txt"), failed_at.expect("known").to_string()).expect("written");
+    std::fs::write(path.join("failed-at.txt"), failed_at.expect("known").to_string())
+        .expect("written");
     node.shutdown().await;
     check(&path).await;
 }

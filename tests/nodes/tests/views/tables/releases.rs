@@ -38,7 +38,8 @@ async fn start(dir: &Path, parked: usize) -> Node {
 }
 
 async fn discard_last(node: &Node) {
-    let letter = node.letters().with_source("sales").all().await.expect("listed").pop().expect("a letter");
+    let letter =
+        node.letters().with_source("sales").all().await.expect("listed").pop().expect("a letter");
     node.letters().discard(&letter.id).await.expect("requested");
     node.letters().with_source("sales").all().await.expect("handled");
 }
