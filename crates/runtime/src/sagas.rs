@@ -41,6 +41,7 @@ mod resting;
 mod runtime;
 pub(crate) mod send_port;
 pub(crate) mod start;
+pub(crate) mod step_slots;
 pub(crate) mod waits;
 mod worker;
 

@@ -19,6 +19,7 @@
 //! - [`backlogs`] remembers the due jobs for which no slot was free.
 //! - [`limiter`] takes over the due jobs that have a concurrency limit, such as "two at once for each customer".
 //! - [`waiting_room`] keeps the due jobs that wait for another application, and a [`gate`] says when they may call it.
+//!   It also keeps those that a circuit breaker or a rate limit has [refused](refusals), until their [`turnstile`] turn.
 //! - [`supervision`] repeats a task of the scheduler after a fault.
 //! - [`job_counts`] counts the open jobs, and reports their problems.
 //! - [`drain`] stops the scheduler.
@@ -53,6 +54,7 @@ pub(crate) mod limiter;
 pub(crate) mod listing;
 mod owner;
 pub(crate) mod pointer;
+pub(crate) mod refusals;
 pub(crate) mod restore;
 pub(crate) mod runner;
 mod scanner;
@@ -60,13 +62,14 @@ pub(crate) mod slots;
 pub(crate) mod stored_command;
 mod supervision;
 pub(crate) mod time;
+pub(crate) mod turnstile;
 pub(crate) mod waiting_room;
 pub(crate) mod workers;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
-use catga_core::{Fault, NO_CONTEXT, Offset};
+use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
 use futures_util::stream::FuturesUnordered;
@@ -152,10 +155,29 @@ impl Scheduler {
 
     /// The number of pointers in the [waiting room](waiting_room) for the jobs of this `kind`.
     pub(crate) fn parked(&self, kind: WorkKind) -> usize {
+        self.runners_of(kind).map(|runner| runner.waiting_room.count()).sum()
+    }
+
+    /// The place of `pointer` in this node's waiting room, if it is parked and its job has no worker. The place changes
+    /// when the job has had a turn.
+    pub(crate) fn parked_place(&self, kind: WorkKind, pointer: &StreamName) -> Option<u64> {
+        let job = pointer::parse(pointer.as_str())?.job;
+        self.runners_of(kind)
+            .filter(|runner| !runner.workers.has_worker(job))
+            .find_map(|runner| runner.waiting_room.place_of(pointer))
+    }
+
+    /// Makes the parked `pointer` the first of its lines.
+    pub(crate) fn move_to_front(&self, kind: WorkKind, pointer: &StreamName) {
+        for runner in self.runners_of(kind) {
+            runner.waiting_room.move_to_front(pointer);
+        }
+    }
+
+    fn runners_of(&self, kind: WorkKind) -> impl Iterator<Item = Arc<Runner>> + use<> {
         let runners = self.runners.lock().clone();
-        let of_kind =
-            runners.iter().filter_map(Weak::upgrade).filter(|runner| runner.queue.work == kind);
-        of_kind.map(|runner| runner.waiting_room.count()).sum()
+        let alive = runners.into_iter().filter_map(|runner| runner.upgrade());
+        alive.filter(move |runner| runner.queue.work == kind)
     }
 
     /// Reads the journal time and the wall clock.

@@ -10,24 +10,21 @@
 //! | a handler with a `Tx` | never makes an attempt | |
 //!
 //! A *job* is a delivery to a subscriber, a sent command or a saga step. A postponed job runs again when a call is
-//! possible, and its failure does not use up one of its attempts.
+//! possible, and its failure does not use up one of its attempts. A send or a step that the breaker or the rate limit
+//! has refused records nothing: it is [parked](crate::scheduler::waiting_room).
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use catga_core::{CallSite, Context, ErrorChain, Fault, FaultCode};
 use catga_host::timeout;
 use tokio::sync::SemaphorePermit;
 
-use super::dependency::BreakerPermit;
+use super::dependency::{BreakerPermit, Claimant, TOKEN_WAIT_MAX};
 use super::{Outside, OutsideError};
-
-/// The rate limit hands out one *token* per attempt. A job's first call waits at most this long for its token. If the
-/// wait would be longer, the job is postponed.
-const TOKEN_WAIT_MAX: Duration = Duration::from_secs(1);
-
-/// The longest random delay that is added when a job is postponed at an open breaker.
-const PROBE_SPREAD: Duration = Duration::from_secs(1);
+use crate::scheduler::gate::Gate;
+use crate::scheduler::refusals;
 
 /// What one admitted attempt needs in order to run: its permits and its timeout.
 struct AttemptPermit<'a> {
@@ -74,7 +71,7 @@ impl<E: fmt::Display> Outside<E> {
                 },
                 Err(fault) => {
                     if let Some(wait) = fault.retry_after() {
-                        self.postpone_job(wait);
+                        CallSite::postpone(wait);
                     }
                     // If an attempt was already made, return its error instead of `NotCalled`. `NotCalled` promises
                     // that nothing has happened, but that attempt may have had an effect.
@@ -106,37 +103,66 @@ impl<E: fmt::Display> Outside<E> {
         // Fail at once if the breaker is open, instead of first waiting at the limits. This is only a check: the
         // breaker's permit is taken at the end, after all waiting.
         if let Some(wait) = self.breaker_wait() {
+            self.postpone_at_breaker(wait);
             return Err(dependency.refuse_at_breaker(wait));
         }
         let concurrency = dependency.acquire(self.timeout.min(self.time_left(deadline))).await?;
 
-        let token_wait_max = match site {
-            // This job has made a call already, so wait for a token as long as the deadline allows. A postponed job
-            // runs again from its beginning: it would spend the next token on its first call again, and never get past
-            // this call.
-            CallSite::Attempt if CallSite::has_called() => {
-                dependency.wait_for_token(self.time_left(deadline)).await;
-                Duration::MAX
-            }
-            CallSite::Attempt => TOKEN_WAIT_MAX,
-            CallSite::Other | CallSite::Transaction => Duration::ZERO,
-        };
-        let token_wait_max = token_wait_max.min(self.time_left(deadline));
-        let is_job = site == CallSite::Attempt;
-        let token_wait = dependency.reserve_token(token_wait_max, is_job)?;
-        if !token_wait.is_zero() {
-            dependency.host().sleep(token_wait).await;
-        }
+        self.take_token(site, deadline).await?;
 
         let timeout = self.timeout.min(self.time_left(deadline));
         if timeout.is_zero() {
             let message = format!("the deadline passed before `{}` was called", dependency.name);
             return Err(Fault::new(FaultCode::DeadlineBeforeStart, message));
         }
-        let breaker =
-            if self.uses_breaker() { Some(dependency.pass_breaker(timeout)?) } else { None };
+        let breaker = if self.uses_breaker() { Some(self.pass_breaker(timeout)?) } else { None };
         CallSite::note_call();
         Ok(AttemptPermit { concurrency, breaker, timeout })
+    }
+
+    /// Waits for a token of the rate limit, as long as the caller at `site` may.
+    async fn take_token(&self, site: CallSite, deadline: Option<Duration>) -> Result<(), Fault> {
+        let dependency = &*self.dependency;
+        let is_attempt = site == CallSite::Attempt;
+        let turn = if is_attempt { refusals::take_turn(&dependency.rate_turns) } else { None };
+        let (claimant, wait_max) = if !is_attempt {
+            (Claimant::Request, Duration::ZERO)
+        } else if CallSite::has_called() {
+            // This job has made a call already, so wait for a token as long as the deadline allows. A postponed job
+            // runs again from its beginning: it would spend the next token on its first call again, and never get past
+            // this call.
+            dependency.wait_for_token(self.time_left(deadline)).await;
+            (Claimant::Postponed, Duration::MAX)
+        } else if turn.is_some() {
+            // Another caller may have taken a token since the turn was granted.
+            (Claimant::JobWithTurn, 2 * TOKEN_WAIT_MAX)
+        } else if refusals::may_park() {
+            (Claimant::NewJob, TOKEN_WAIT_MAX)
+        } else {
+            (Claimant::Postponed, TOKEN_WAIT_MAX)
+        };
+
+        let reserved = dependency.reserve_token(wait_max.min(self.time_left(deadline)), claimant);
+        drop(turn);
+        let wait = reserved.inspect_err(|fault| {
+            postpone_at(&dependency.rate_gate, fault.retry_after().unwrap_or_default());
+        })?;
+        if !wait.is_zero() {
+            if is_attempt {
+                // A concurrent call of this attempt must wait for its token too. Nothing has had an effect yet.
+                CallSite::note_call();
+                catga_core::count_side_effects(-1);
+            }
+            dependency.host().sleep(wait).await;
+        }
+        Ok(())
+    }
+
+    fn pass_breaker(&self, timeout: Duration) -> Result<BreakerPermit<'_>, Fault> {
+        let _turn = refusals::take_turn(&self.dependency.breaker_turns);
+        self.dependency.pass_breaker(timeout).inspect_err(|fault| {
+            self.postpone_at_breaker(fault.retry_after().unwrap_or_default());
+        })
     }
 
     /// Runs one attempt, and records its result in the metrics and in the circuit breaker.
@@ -175,25 +201,16 @@ impl<E: fmt::Display> Outside<E> {
                 // attempts. During a long outage, a job may be the *probe* (the one call that tests the system) many
                 // times, and would otherwise run out of attempts.
                 if let Some(wait) = self.breaker_wait() {
-                    self.postpone_job(wait);
+                    self.postpone_at_breaker(wait);
                 }
             }
         }
         result
     }
 
-    /// Postpones the current job by `wait`. Has no effect on a caller that is not a job.
-    ///
-    /// At an open breaker, a random delay is added, so that the jobs return in a random order. Otherwise a job that
-    /// always fails could be the breaker's one test call (its probe) every time, and keep the breaker open.
-    fn postpone_job(&self, wait: Duration) {
-        let spread = if self.breaker_wait().is_some() {
-            let thousandths = (self.dependency.host().random() % 1000) as u32;
-            PROBE_SPREAD.min(wait) * thousandths / 1000
-        } else {
-            Duration::ZERO
-        };
-        CallSite::postpone(wait.saturating_add(spread));
+    /// Postpones the current job until the open breaker admits a call, which it does after `wait`.
+    fn postpone_at_breaker(&self, wait: Duration) {
+        postpone_at(&self.dependency.breaker_gate, self.dependency.with_probe_spread(wait));
     }
 
     /// The delay before the next attempt. `attempts` have been made so far, and the last one failed with `error`.
@@ -232,5 +249,13 @@ impl<E: fmt::Display> Outside<E> {
              subscriber, in a step of a saga, or in a command without a `Tx` that the handler sends with `tx.send`",
             self.dependency.name
         ))
+    }
+}
+
+/// Postpones the current job by `wait`, or parks it at `gate`. Has no effect on a caller that is not a job.
+fn postpone_at(gate: &Arc<Gate>, wait: Duration) {
+    if CallSite::current() == CallSite::Attempt {
+        CallSite::postpone(wait);
+        refusals::note(gate, wait);
     }
 }

@@ -3,6 +3,8 @@
 //! All guards with the same name share one [`Dependency`]. For example, if two services call `n.outside("bank")`, at
 //! most 100 of their attempts run at once in total. [`call`](super::call) applies the protections in their order.
 
+mod tokens;
+
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -12,12 +14,16 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use self::tokens::Tokens;
+pub(super) use self::tokens::{Claimant, TOKEN_WAIT_MAX};
 use super::breaker::{Breaker, Circuit, Ticket, Transition};
 use super::metrics::DependencyMetrics;
-use super::rate::{Rate, TokenBucket};
+use super::rate::Rate;
 use crate::base::context::NodeContext;
 use crate::base::error_texts::{ErrorWatch, shortened};
-use crate::base::retry_hints::text::{AT_CONCURRENCY, AT_RATE};
+use crate::base::retry_hints::text::AT_CONCURRENCY;
+use crate::scheduler::gate::Gate;
+use crate::scheduler::turnstile::{Granted, Turnstile};
 use crate::{Finding, FindingCode};
 
 const DEFAULT_CONCURRENCY: Concurrency = Concurrency { running: 100, waiting: 1000 };
@@ -25,9 +31,11 @@ const DEFAULT_CONCURRENCY: Concurrency = Concurrency { running: 100, waiting: 10
 /// How long a caller should wait before it tries again, after the concurrency limit has refused its call.
 const BUSY_WAIT: Duration = Duration::from_secs(1);
 
-/// The longest time for which a job (a delivery, a send or a saga step) is postponed because other jobs are ahead of it
-/// at the rate limit.
-const BACKLOG_MAX: Duration = Duration::from_secs(600);
+/// The longest random delay that is added to the wait at an open breaker.
+const PROBE_SPREAD: Duration = Duration::from_secs(1);
+
+/// How long the job with the probe's turn may work before its call, until the next job gets a turn too.
+const PROBE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The concurrency limit of one system.
 #[derive(Clone, Copy, PartialEq)]
@@ -52,6 +60,12 @@ pub(super) struct Dependency {
     /// The concurrency limit bounds this queue, since each waiting attempt holds a permit of `running`.
     token_queue: Semaphore,
     state: Mutex<State>,
+    /// Where the jobs that the breaker has refused are parked, and what lets them go on.
+    pub(super) breaker_gate: Arc<Gate>,
+    pub(super) breaker_turns: Arc<Turnstile>,
+    /// The same for the rate limit.
+    pub(super) rate_gate: Arc<Gate>,
+    pub(super) rate_turns: Arc<Turnstile>,
 }
 
 /// The settings of a system, and the state of its breaker and its rate limit. A setting is `None` until a guard sets
@@ -67,23 +81,34 @@ struct State {
     circuit: Circuit,
     /// The latest error that opened the breaker or kept it open. The finding about the open breaker quotes it.
     last_error: String,
-    bucket: TokenBucket,
-    /// The end of the line of jobs that the rate limit has postponed: when the most recently postponed job will run
-    /// again.
-    backlog_until: Duration,
+    tokens: Tokens,
 }
 
 impl Dependency {
-    pub(super) fn new(name: &'static str, metrics: DependencyMetrics) -> Self {
-        Self {
-            name,
-            metrics,
-            host: OnceLock::new(),
-            node: OnceLock::new(),
-            running: Semaphore::new(DEFAULT_CONCURRENCY.running as usize),
-            token_queue: Semaphore::new(1),
-            state: Mutex::default(),
-        }
+    pub(super) fn new(name: &'static str, metrics: DependencyMetrics) -> Arc<Self> {
+        Arc::new_cyclic(|this: &Weak<Self>| {
+            let turnstile = |pace: fn(&Self, Granted) -> Duration| {
+                let this = this.clone();
+                Turnstile::new(move |granted| {
+                    this.upgrade().map_or(Duration::ZERO, |this| pace(&this, granted))
+                })
+            };
+            let breaker_turns = turnstile(Self::time_until_breaker_turn);
+            let rate_turns = turnstile(Self::time_until_rate_turn);
+            Self {
+                name,
+                metrics,
+                host: OnceLock::new(),
+                node: OnceLock::new(),
+                running: Semaphore::new(DEFAULT_CONCURRENCY.running as usize),
+                token_queue: Semaphore::new(1),
+                state: Mutex::default(),
+                breaker_gate: Gate::of_guard(name, &breaker_turns),
+                breaker_turns,
+                rate_gate: Gate::of_guard(name, &rate_turns),
+                rate_turns,
+            }
+        })
     }
 
     /// Connects this system to the starting `node`.
@@ -161,49 +186,24 @@ impl Dependency {
         Err(self.unavailable(&why, BUSY_WAIT).with_reason(FaultReason::Queued))
     }
 
-    /// Waits in FIFO order until the rate limit has a token, unless that takes more than `wait_max`. The caller then
-    /// takes the token with [`reserve_token`](Self::reserve_token).
-    ///
-    /// This does not reserve the token in advance. If it did, an attempt that timed out while waiting would waste its
-    /// token, and each retry would have to wait longer than the one before.
-    pub(super) async fn wait_for_token(&self, wait_max: Duration) {
-        let Some(rate) = self.state.lock().rate else { return };
-        let wait_in_queue = async {
-            let _first_in_queue = self.token_queue.acquire().await;
-            let wait = self.state.lock().bucket.time_until_token(rate, self.host().now());
-            if !wait.is_zero() && wait < wait_max {
-                self.host().sleep(wait).await;
-            }
-        };
-        // A timeout needs no handling here, since the caller's reservation then fails.
-        let _ = timeout(self.host(), wait_max, wait_in_queue).await;
+    /// The time until the next job that is parked at the breaker may go on to its call.
+    fn time_until_breaker_turn(&self, granted: Granted) -> Duration {
+        if let Some(wait) = self.breaker_wait() {
+            return self.with_probe_spread(wait);
+        }
+        let is_probe_on_its_way = granted.unused > 0 && self.state.lock().circuit.is_open();
+        if is_probe_on_its_way {
+            PROBE_PAUSE.saturating_sub(granted.since_last)
+        } else {
+            Duration::ZERO
+        }
     }
 
-    /// Reserves a token of the rate limit, and returns how long the caller must wait before using it. If that would be
-    /// longer than `wait_max`, returns a fault that says when to try again.
-    ///
-    /// `is_job` is true if the node will run the caller again at that time. The retry times of such callers are spaced
-    /// one token interval apart (2 s at 30 calls a minute), so that they do not all return at once.
-    pub(super) fn reserve_token(
-        &self,
-        wait_max: Duration,
-        is_job: bool,
-    ) -> Result<Duration, Fault> {
-        let mut state = self.state.lock();
-        let Some(rate) = state.rate else { return Ok(Duration::ZERO) };
-        let now = self.host().now();
-        let mut retry_after = match state.bucket.reserve(rate, now, wait_max) {
-            Ok(wait) => return Ok(wait),
-            Err(wait) => wait,
-        };
-
-        if is_job {
-            let behind_backlog = (state.backlog_until + rate.interval()).saturating_sub(now);
-            retry_after = retry_after.max(behind_backlog.min(BACKLOG_MAX));
-            state.backlog_until = now + retry_after;
-        }
-        self.metrics.rejected_by_rate.inc();
-        Err(self.unavailable(AT_RATE, retry_after).with_reason(FaultReason::Queued))
+    /// Adds a random delay to the `wait` at an open breaker, so that its callers return in a random order. Otherwise a
+    /// caller that always fails could be the probe every time, and keep the breaker open.
+    pub(super) fn with_probe_spread(&self, wait: Duration) -> Duration {
+        let thousandths = (self.host().random() % 1000) as u32;
+        wait.saturating_add(PROBE_SPREAD.min(wait) * thousandths / 1000)
     }
 
     /// The time until the circuit breaker admits a call; `None` if it admits one now.
@@ -288,6 +288,7 @@ impl BreakerPermit<'_> {
         if state.circuit.record_answer(self.ticket).is_some() {
             metrics.breaker_open.set(0);
             drop(state);
+            self.dependency.breaker_turns.wake();
             tracing::info!(name, "circuit breaker closed");
         }
     }
@@ -331,6 +332,10 @@ impl Drop for BreakerPermit<'_> {
         // If this attempt was the probe and has recorded no result, let the next call become the probe. In all other
         // cases this does nothing: the breaker is closed, or its state has changed since the ticket was issued, as it
         // does when a probe records a result.
-        self.dependency.state.lock().circuit.abandon(self.ticket);
+        let mut state = self.dependency.state.lock();
+        state.circuit.abandon(self.ticket);
+        if state.circuit.is_open() {
+            self.dependency.breaker_turns.wake();
+        }
     }
 }

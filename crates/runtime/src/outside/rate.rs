@@ -95,10 +95,15 @@ pub(crate) struct TokenBucket {
 impl TokenBucket {
     /// The time until the next token is available; zero if the bucket has one now.
     pub(crate) fn time_until_token(self, rate: Rate, now: Duration) -> Duration {
-        // `until_full` is how long the bucket would need to fill up if one more token were taken now. If that exceeds
+        self.time_until_tokens(1, rate, now)
+    }
+
+    /// The time until the last of the next `count` tokens is available.
+    pub(crate) fn time_until_tokens(self, count: u32, rate: Rate, now: Duration) -> Duration {
+        // `until_full` is how long the bucket would need to fill up if these tokens were taken now. If that exceeds
         // the refill time of an empty bucket, the bucket would be overdrawn, and the excess is the wait. For example,
         // an empty bucket with one token per 2 s and a burst of 30 gives 62 s - 60 s = 2 s.
-        let until_full = self.full_at.saturating_sub(now) + rate.interval();
+        let until_full = self.full_at.saturating_sub(now) + rate.interval() * count;
         until_full.saturating_sub(rate.refill_time())
     }
 

@@ -27,7 +27,7 @@ impl Dependencies {
     /// Returns the state of the system `name`, and creates it for the first guard with that name.
     pub(super) fn named(&mut self, name: &'static str) -> Arc<Dependency> {
         self.requested.insert(name);
-        let create = || Arc::new(Dependency::new(name, self.metrics.of_system(name)));
+        let create = || Dependency::new(name, self.metrics.of_system(name));
         self.all.entry(name).or_insert_with(create).clone()
     }
 

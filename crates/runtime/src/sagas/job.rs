@@ -14,6 +14,7 @@ use futures_util::future::Either;
 
 use super::operators::repair::retry_blocked_by_code;
 use super::resting::RestingSagas;
+use super::step_slots::StepSlots;
 use super::waits::stranded::wake_stranded;
 use super::{EventWaits, PREFIX, SagaRecord, SagaRuntime, SagaState, worker};
 use crate::FindingCode;
@@ -54,6 +55,7 @@ pub(crate) struct SagaJob {
     sagas: Arc<SagaRuntime>,
     event_waits: EventWaits,
     resting: RestingSagas,
+    step_slots: StepSlots,
 }
 
 impl SagaJob {
@@ -62,6 +64,7 @@ impl SagaJob {
             sagas: Arc::clone(sagas),
             event_waits: EventWaits::default(),
             resting: RestingSagas::default(),
+            step_slots: StepSlots::new(sagas.scheduler.node.limits.steps_running),
         }
     }
 
@@ -135,7 +138,8 @@ impl Job for SagaJob {
         runner: &'a Runner,
         mailbox: &'a Mailbox,
     ) -> BoxFuture<'a, Result<(), Fault>> {
-        Box::pin(worker::run(&self.sagas, &self.event_waits, &self.resting, runner, mailbox))
+        let worker = worker::run(&self.sagas, &self.event_waits, &self.resting, runner, mailbox);
+        Box::pin(self.step_slots.scope(command_in(&mailbox.job), &mailbox.work, worker))
     }
 
     fn count<'a>(&'a self, counts: &'a mut JobCounts) -> BoxFuture<'a, Result<(), Fault>> {

@@ -28,6 +28,7 @@
 //! |---|---|---|---|
 //! | | the function asks for the step | open | `Planned` |
 //! | open | an attempt fails, and will be retried | open | the step's `Failures` |
+//! | open | a breaker or a rate limit refuses an attempt | open | nothing |
 //! | open | a result or the timeout arrives, and the function awaits the step | completed | `Completed` |
 //! | open | an attempt has a result, but the function does not await the step | deferred | `Deferred` |
 //! | deferred | the function awaits the step | completed | `Completed` |
@@ -129,16 +130,17 @@ use catga_core::{Fault, StreamName};
 use self::attempts::Attempts;
 use self::open_steps::OpenSteps;
 pub(super) use self::remote_calls::AwaitedCallees;
-use self::remote_calls::RemoteCalls;
+use self::remote_calls::{RemoteCalls, add_once};
 use self::run::Run;
 use self::signals::Signals;
 use super::records::instance::Instance;
 use super::replay::function::Function;
-use super::{EventWaits, SagaRuntime};
+use super::{EventWaits, SagaRuntime, step_slots};
 use crate::base::error_texts::ErrorWatch;
 use crate::base::supervisor::Work;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
+use crate::scheduler::gate::Callee;
 use crate::scheduler::runner::Runner;
 
 /// One saga in memory: its recorded state, its function, and its running attempts.
@@ -296,12 +298,40 @@ impl Machine {
         self.attempts.is_empty() && !self.remote_calls.is_empty()
     }
 
-    /// The other applications that the saga waits for. `None` if there are none, or an attempt runs on this node.
+    /// The other applications and the guards that the saga waits for. `None` if there are none, or an attempt on this
+    /// node runs or waits for a slot.
     pub(super) fn awaited_callees(&self) -> Option<AwaitedCallees> {
-        if !self.run.saga.history.has_remote_steps || !self.attempts.is_empty() {
+        if !self.attempts.is_empty() || step_slots::is_lacking() {
             return None;
         }
-        self.remote_calls.callees()
+        let mut callees = self.remote_calls.callees()?;
+        callees.away.extend(self.refusing_guards());
+        (!callees.called.is_empty() || !callees.away.is_empty()).then_some(callees)
+    }
+
+    /// The circuit breakers and rate limits at which steps wait for a turn.
+    pub(super) fn refusing_guards(&self) -> Vec<Callee> {
+        let mut guards = Vec::new();
+        for (_, guard) in self.attempts.awaited_refused(&self.run, self.function.as_deref()) {
+            add_once(&mut guards, guard);
+        }
+        guards
+    }
+
+    /// Makes the first step that waits at `guard` runnable again.
+    pub(super) fn admit_refused(&mut self, guard: &Callee) {
+        let first = self
+            .attempts
+            .awaited_refused(&self.run, self.function.as_deref())
+            .find_map(|(step, callee)| (callee == guard).then_some(step));
+        if let Some(step) = first {
+            self.attempts.refused.remove(&step);
+        }
+    }
+
+    /// Frees the slots of the attempts that the saga no longer awaits.
+    pub(super) fn free_step_slots(&self) {
+        step_slots::keep_for(self.attempts.awaited(self.function.as_deref()).count());
     }
 
     /// True if a due attempt has not been started, because its callee is away.

@@ -7,6 +7,8 @@
 //! | down | open | the link gets a response. The task that watches the import keeps asking |
 //! | open | refusing | the callee turns [`REFUSALS_MAX`] attempts in a row away, as it does after a restore |
 //! | refusing | open | the callee takes an attempt. One is tried after each [`REFUSAL_PAUSE`] |
+//!
+//! A circuit breaker and a rate limit have a gate too. It has none of these states, but a [`Turnstile`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Notify;
 
+use super::turnstile::Turnstile;
 use super::waiting_room::{Park, park};
 
 /// More than one, since a single node may refuse jobs while the other nodes of the callee take them.
@@ -27,11 +30,13 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Gate {
     pub(super) application: String,
-    /// Only a gate refers to [`park`], so the linker leaves the waiting room out of a program without imports.
+    /// Only a gate refers to [`park`], so the linker leaves the waiting room out of a program without gates.
     pub(super) park: Park,
     /// Counts the attempts at deliveries, sends and steps that were postponed because of this callee. A job that is
     /// parked at the closed gate counts once.
     pub(crate) postponed: Counter,
+    /// Set if the callee is a system behind a circuit breaker or a rate limit.
+    pub(crate) turnstile: Option<Arc<Turnstile>>,
     state: Mutex<State>,
     opened: Notify,
 }
@@ -65,7 +70,17 @@ pub(crate) struct Callee {
 
 impl Gate {
     pub(crate) fn new(application: &str) -> Arc<Self> {
+        Self::with(application, None)
+    }
+
+    /// The gate of a circuit breaker or a rate limit of `system`.
+    pub(crate) fn of_guard(system: &str, turnstile: &Arc<Turnstile>) -> Arc<Self> {
+        Self::with(system, Some(Arc::clone(turnstile)))
+    }
+
+    fn with(application: &str, turnstile: Option<Arc<Turnstile>>) -> Arc<Self> {
         Arc::new(Self {
+            turnstile,
             application: application.to_owned(),
             park,
             postponed: Counter::default(),

@@ -13,7 +13,7 @@ use super::gate::{Callee, Gate};
 use super::job::{Job, Queue};
 use super::waiting_room::WaitingRoom;
 use super::workers::{Mailbox, WorkerPlace, Workers};
-use super::{SIGNALLED, Scheduler};
+use super::{SIGNALLED, Scheduler, refusals};
 use crate::base::race::unless;
 
 /// One kind of job with its workers. Each worker is a task of its own, and has an `Arc` of the runner.
@@ -118,7 +118,10 @@ impl Runner {
 
     /// Runs the job of `mailbox` until no due pointer is left.
     async fn work(self: &Arc<Self>, mailbox: &Mailbox) {
-        let run = || self.job.run(self, mailbox);
+        let run = || {
+            let turn = mailbox.place.lock().turn.take();
+            refusals::scope(self.can_park(), turn, self.job.run(self, mailbox))
+        };
         while !self.workers.release(mailbox) {
             // Keep the guards until this iteration ends, so that the job counts against its concurrency limit while it
             // runs.

@@ -12,6 +12,9 @@
 //! - when another of its pointers is due, as after a cancel. The scanner sees to that, and the job stays parked too. A
 //!   needless worker is harmless, since each worker begins by reading the job.
 //!
+//! A job that a circuit breaker or a rate limit has [refused](super::refusals) is parked in the same way. Its line waits
+//! for a [turn](super::turnstile), and then for an ordinary slot, since the handler runs on this node.
+//!
 //! A parked job does not count against its concurrency limit, so the other jobs of its key go on to other callees. It
 //! takes its place in the limit again when it gets a slot. If the key has no room then, the job returns to the limiter.
 
@@ -32,6 +35,7 @@ use super::pointer::{PointerValue, parse};
 use super::runner::Runner;
 use super::slots::{Slot, Slots};
 use super::time::Clock;
+use super::turnstile::{Turn, Turnstile};
 use crate::base::race::{unless, yield_now};
 
 /// The most parked pointers of one kind of job, which take about 400 bytes each. Further jobs make their attempts, and
@@ -44,6 +48,9 @@ const PROBE_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a line waits if the limiter is full.
 const LIMITER_PAUSE: Duration = Duration::from_secs(1);
+
+/// Ordinary arrivals have numbers above this one, and those that an operator moves to the front have numbers below.
+const FRONT: u64 = 1 << 62;
 
 /// The type of [`park`].
 pub(super) type Park = fn(&Arc<Runner>, Wait);
@@ -86,8 +93,8 @@ struct State {
     /// The pointers that have a time, by that time and the number of the arrival.
     times: BTreeMap<(Duration, u64), StreamName>,
     has_task_for_times: bool,
-    /// The last number that a line or an arrival has got.
-    last_number: u64,
+    /// How many numbers the lines and the arrivals have got.
+    numbers: u64,
 }
 
 /// The jobs of one command that wait for one callee. Urgent jobs have a line of their own, and the lines take turns at
@@ -121,6 +128,19 @@ impl WaitingRoom {
         self.count() >= PARKED_MAX
     }
 
+    /// The number of the arrival of `pointer`, if it is parked.
+    pub(super) fn place_of(&self, pointer: &StreamName) -> Option<u64> {
+        self.state.lock().parked.get(pointer).map(|parked| parked.arrival)
+    }
+
+    pub(super) fn move_to_front(&self, pointer: &StreamName) {
+        let mut state = self.state.lock();
+        let Some(parked) = state.remove(pointer) else { return };
+        state.numbers += 1;
+        let arrival = FRONT - state.numbers;
+        state.add(pointer.clone(), Parked { arrival, ..parked });
+    }
+
     /// True if jobs of `command` wait for the callee of `gate`.
     pub(super) fn has_line(&self, gate: &Arc<Gate>, command: &str) -> bool {
         let is_same =
@@ -131,8 +151,8 @@ impl WaitingRoom {
 
 impl State {
     fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
+        self.numbers += 1;
+        FRONT + self.numbers
     }
 
     fn add(&mut self, pointer: StreamName, parked: Parked) {
@@ -237,7 +257,11 @@ pub(super) fn park(runner: &Arc<Runner>, wait: Wait) {
         let line = Arc::new(Line { number, callee, command: command.clone(), is_urgent });
         state.lines.push(Arc::clone(&line));
         lines.push(number);
-        tasks.push(Box::pin(serve_line(Arc::clone(runner), line)));
+        if let Some(turnstile) = line.callee.gate.turnstile.clone() {
+            tasks.push(Box::pin(serve_turns(Arc::clone(runner), line, turnstile)));
+        } else {
+            tasks.push(Box::pin(serve_line(Arc::clone(runner), line)));
+        }
     }
 
     let until = at_most.map(|time| now.saturating_add(time));
@@ -276,11 +300,27 @@ async fn serve_line(runner: Arc<Runner>, line: Arc<Line>) {
             continue;
         }
         let Some((pointer, parked)) = state.lock().take_first(&line) else { continue };
-        resume(&runner, &pointer, parked, slot, Some(&callee.gate)).await;
+        resume(&runner, &pointer, parked, slot, Some(&callee.gate), None).await;
 
         if callee.need == Need::Readiness && callee.gate.is_refusing() {
             host.sleep(PROBE_PAUSE).await;
         }
+        yield_now().await;
+    }
+}
+
+/// Starts one worker of `line` for each turn, in an ordinary slot, until the line is empty.
+async fn serve_turns(runner: Arc<Runner>, line: Arc<Line>, turnstile: Arc<Turnstile>) {
+    let host = &*runner.scheduler.node.host;
+    let state = &runner.waiting_room.state;
+    let slots = runner.workers.slots(&line.command);
+
+    while !state.lock().end_if_empty(&line) {
+        // The turn comes first, so that a line holds no slot during an outage.
+        let turn = turnstile.turn(host, line.is_urgent).await;
+        let slot = slots.take().await;
+        let Some((pointer, parked)) = state.lock().take_first(&line) else { continue };
+        resume(&runner, &pointer, parked, slot, None, Some(turn)).await;
         yield_now().await;
     }
 }
@@ -299,7 +339,7 @@ async fn serve_times(runner: Arc<Runner>) {
             while let Some((pointer, parked)) = state.take_late(now) {
                 resuming.push(Box::pin(async move {
                     let slot = parked.slots.take().await;
-                    resume(runner, &pointer, parked, slot, None).await;
+                    resume(runner, &pointer, parked, slot, None, None).await;
                     Ok(())
                 }));
             }
@@ -326,6 +366,7 @@ async fn resume(
     parked: Parked,
     slot: Slot,
     gate: Option<&Arc<Gate>>,
+    turn: Option<Turn>,
 ) -> Option<()> {
     let scheduler = &runner.scheduler;
     let work = &parked.slots.work;
@@ -343,7 +384,7 @@ async fn resume(
         limit_guard = limiter.try_start(&value.command, clock, pointer, limit, value.is_urgent);
         // The key has no room. The job must not wait for it in a slot that the jobs of other keys need.
         if limit_guard.is_none() {
-            drop(slot);
+            drop((slot, turn));
             while !limiter.try_add(&value.command, clock, pointer, limit, value.is_urgent) {
                 scheduler.node.host.sleep(LIMITER_PAUSE).await;
             }
@@ -353,6 +394,7 @@ async fn resume(
 
     let mailbox = runner.workers.open(job, pointer, work, slot, limit_guard)?;
     mailbox.place.lock().gate = gate.cloned();
+    mailbox.place.lock().turn = turn;
     runner.spawn_worker(mailbox);
     Some(())
 }

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::gate::Gate;
 use super::slots::{Slot, Slots};
+use super::turnstile::Turn;
 use super::waiting_room::Wait;
 use crate::base::supervisor::{Supervisor, Work, WorkKind};
 
@@ -58,6 +59,8 @@ pub(super) struct WorkerPlace {
     pub(super) gate: Option<Arc<Gate>>,
     /// Set if the job is to be parked when [`Job::run`](super::job::Job::run) returns.
     pub(super) wait: Option<Box<Wait>>,
+    /// The turn for which the worker was started.
+    pub(super) turn: Option<Turn>,
 }
 
 /// The due pointers of one job that its worker has yet to handle.
@@ -173,6 +176,10 @@ impl Workers {
         is_released
     }
 
+    pub(super) fn has_worker(&self, job: &str) -> bool {
+        self.mailboxes.lock().contains_key(job)
+    }
+
     /// True if no worker runs.
     pub(super) fn are_idle(&self) -> bool {
         self.mailboxes.lock().is_empty()
@@ -188,7 +195,7 @@ impl Workers {
 
 impl WorkerPlace {
     pub(super) fn new(slot: Slot, gate: Option<Arc<Gate>>) -> Self {
-        Self { _slot: slot, gate, wait: None }
+        Self { _slot: slot, gate, wait: None, turn: None }
     }
 }
 

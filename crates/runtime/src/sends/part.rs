@@ -1,7 +1,7 @@
 //! Adds the overdue schedules to the health of a node. The other findings about sends and schedules come from the
 //! [job counts](crate::scheduler::job_counts).
 //!
-//! A node with imports also reports how many sends and sagas wait for their callees.
+//! A node also reports how many sends and sagas wait for their callees, if any do or it has imports.
 
 use catga_journal::FillLevel;
 
@@ -18,7 +18,8 @@ impl Part for SendRuntime {
     }
 
     fn held(&self, levels: &mut Vec<FillLevel>) {
-        if self.calls.links.0.is_empty() {
+        let parked = self.scheduler.parked(WorkKind::Send) + self.scheduler.parked(WorkKind::Saga);
+        if self.calls.links.0.is_empty() && parked == 0 {
             return;
         }
         let level = |what, kind| FillLevel::new(what, self.scheduler.parked(kind), PARKED_MAX);

@@ -51,15 +51,21 @@ pub(super) fn waits_for_callee(
         return false;
     }
 
+    park(mailbox, send, pointers, callee);
+    true
+}
+
+/// Parks those of the due `pointers` that belong to `send`, until it can call `callee`.
+pub(super) fn park(mailbox: &Mailbox, send: &StoredSend, pointers: &[StreamName], callee: Callee) {
+    let record = &send.record;
     mailbox.park(Wait {
-        command: command.clone(),
+        command: record.command.name.clone(),
         pointers: pointers.iter().filter(|pointer| send.has_pointer(pointer)).cloned().collect(),
         callees: vec![callee],
         is_urgent: record.policy().is_urgent,
         at_most: None,
         limit: record.limit,
     });
-    true
 }
 
 /// The other application that `send` may have to wait for.

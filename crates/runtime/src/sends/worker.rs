@@ -27,7 +27,7 @@ use super::stored::{StoredSend, failures_key};
 use super::{SendRuntime, recurring, remote};
 use crate::command::balance::Workload;
 use crate::command::commit::{Writes, changed_meanwhile};
-use crate::scheduler::Scheduler;
+use crate::scheduler::{Scheduler, refusals};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
 
@@ -95,6 +95,12 @@ async fn handle_pointers(
             && !remote::waits_for_callee(&sends.calls, runner, mailbox, &due_send.send, pointers)
         {
             due_send.run().instrument(span).await?;
+            // A circuit breaker or a rate limit has refused the attempt, which has recorded nothing.
+            if let Some(callee) = refusals::take_awaited()
+                && let Some(send) = Box::pin(StoredSend::read(scheduler.journal(), name)).await?
+            {
+                remote::park(mailbox, &send, pointers, callee);
+            }
         }
         work.advanced();
     }

@@ -20,6 +20,7 @@ use catga_core::{
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
+use crate::sagas::step_slots;
 use crate::applications::shards::passed_call;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
@@ -190,6 +191,8 @@ impl Callee {
                     Ok(origin) => set_key(&mut request, origin, id, context),
                     Err(fault) => return StepResult::Fault(fault),
                 }
+                // The command may begin a saga, which may in turn wait for a step of this application.
+                step_slots::give_up();
                 Repeat::Command
             } else {
                 request::set_level(&mut request, level);

@@ -32,6 +32,7 @@ impl Machine {
             || run.signals.is_unread
             || self.awaits_attempts()
             || self.has_local_attempt_due()
+            || self.attempts.awaited_refused(run, function).next().is_some()
             || (run.saga.history.has_remote_steps
                 && self.remote_calls.due(run, function).next().is_some())
     }

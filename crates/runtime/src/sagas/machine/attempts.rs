@@ -9,6 +9,9 @@
 //!
 //! A retry begins here like a first attempt: [`Attempts::runnable`] returns a failed step or compensation again at the
 //! time that [`retries`](super::retries) has recorded.
+//!
+//! A step stays due while it has no [slot](step_slots), and while it is *refused*: a circuit breaker or a rate limit has
+//! turned its last attempt away. Neither is recorded.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
@@ -25,6 +28,8 @@ use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler, PlainAttempt};
 use crate::command::sends::CurrentJob;
 use crate::sagas::replay::function::{Function, OpenRequest};
+use crate::sagas::step_slots;
+use crate::scheduler::gate::Callee;
 use crate::scheduler::time::Time;
 
 /// The maximum number of a saga's steps that run at once. A step that waits for its retry does not count.
@@ -36,6 +41,8 @@ pub(super) struct Attempts {
     /// The attempts at `saga.run` calls and at commands without a `Tx`, by step. An attempt stays until its end is
     /// recorded.
     running: BTreeMap<u32, StepAttempt>,
+    /// The refused steps, with the gate at which each waits for a turn.
+    pub(super) refused: BTreeMap<u32, Callee>,
     /// The results of handlers and of waits, in the order in which they are to be recorded.
     pub(super) results: VecDeque<UnrecordedResult>,
     /// True if the function was polled since the machine has last advanced. A call within it may have ended, or it may
@@ -60,11 +67,13 @@ impl Attempts {
     }
 
     pub(super) fn remove(&mut self, step: u32) -> Option<StepAttempt> {
+        self.refused.remove(&step);
         self.running.remove(&step)
     }
 
     pub(super) fn clear(&mut self) {
         self.running.clear();
+        self.refused.clear();
         self.results.clear();
     }
 
@@ -76,7 +85,7 @@ impl Attempts {
         function: Option<&Function>,
     ) -> impl Iterator<Item = u32> {
         let is_due = move |step: &u32| {
-            !self.running.contains_key(step) && run.saga.failures.is_due(*step, run.now)
+            !self.running.contains_key(step) && !self.refused.contains_key(step) && run.saga.failures.is_due(*step, run.now)
         };
 
         // Commands with a `Tx` run one at a time, and so do compensations. A cancelled saga begins no more steps.
@@ -98,6 +107,20 @@ impl Attempts {
         serial_step.into_iter().chain(parallel_steps)
     }
 
+    /// The refused steps that would otherwise be [runnable](Self::runnable).
+    pub(super) fn awaited_refused(
+        &self,
+        run: &Run,
+        function: Option<&Function>,
+    ) -> impl Iterator<Item = (u32, &Callee)> {
+        let is_awaited = move |step: u32| match function {
+            Some(function) => run.cancel_reason.is_none() && function.awaits(step),
+            None => run.next_local_compensation() == Some(step),
+        };
+        let refused = self.refused.iter().map(|(step, callee)| (*step, callee));
+        refused.filter(move |(step, _)| is_awaited(*step))
+    }
+
     /// Starts the attempts that are due. Returns the first due command whose handler takes a `Tx`, for the worker to
     /// run.
     pub(super) fn start(
@@ -107,6 +130,10 @@ impl Attempts {
     ) -> Option<TxCommand> {
         let mut tx_command = None;
         for step in self.runnable(run, function.as_deref()).collect::<Vec<_>>() {
+            if needs_slot(run, step, function.as_deref()) && !step_slots::try_take() {
+                run.enqueue(step, function.as_deref());
+                continue;
+            }
             // Skip the step if the function no longer awaits it, as after it has lost a `select`. `runnable` only knows
             // that the step was polled earlier; `probe` polls the function again to find out.
             if let Some(function) = &mut function {
@@ -167,6 +194,8 @@ impl Attempts {
             self.running.insert(step, attempt);
             run.dequeue(step, function.as_deref());
         }
+
+        step_slots::drop_unneeded();
 
         // Return no command if events are pending, as when `dequeue` has just started a step's time limit. The
         // command's effect cannot carry those events, so the worker commits them first, and gets the command in its
@@ -269,4 +298,13 @@ impl Attempts {
         let error = self.running[&step].timeout_error(&run.scheduler);
         Some(UnrecordedResult { step, result: Err(error) })
     }
+}
+
+/// False if the attempt at `step`, or at its compensation, is a command with a `Tx`, which calls no other system.
+fn needs_slot(run: &Run, step: u32, function: Option<&Function>) -> bool {
+    if function.is_some() {
+        return run.open.external.contains(&step);
+    }
+    let compensation = run.step(step).plan.compensation.as_ref();
+    compensation.is_some_and(|command| run.scheduler.catalog.is_plain(&command.name))
 }

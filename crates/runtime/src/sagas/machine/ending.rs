@@ -62,6 +62,7 @@ impl Run {
     /// Stops all open steps, and records the `outcome` of the run.
     pub(super) fn close(&mut self, outcome: SagaChange, attempts: &mut Attempts) {
         attempts.results.clear();
+        attempts.refused.clear();
         self.signals.times.clear();
         // Clear the steps' failures. A compensation's failures are stored under its step's number, and must start at
         // zero.

@@ -5,7 +5,8 @@
 //! |---|---|---|
 //! | a result | awaits the step | [`Machine::record_result`] completes the step |
 //! | a result | only holds the step | [`Machine::defer`] withholds the result |
-//! | an error | awaits or holds the step | [`Machine::schedule_retry`] records the failed attempt |
+//! | a refusal by a breaker or a rate limit | awaits or holds the step | [`Machine::wait_for_turn`] records nothing |
+//! | another error | awaits or holds the step | [`Machine::schedule_retry`] records the failed attempt |
 //! | either | has dropped the step | nothing is recorded |
 //!
 //! The function *only holds* a step if it keeps the step's future without polling it, as with the pinned loser of a
@@ -53,6 +54,7 @@ impl Machine {
                 self.record_result(step, result);
                 Ok(())
             }
+            Err(error) if self.wait_for_turn(step, &error) => return,
             Err(error) => self.schedule_retry(step, &error),
         };
         self.run.open.set_aside_until_retry(step, &self.run.saga);

@@ -113,14 +113,11 @@ impl RemoteCalls {
         !self.ended.is_empty()
     }
 
-    /// The applications that the attempts wait for; `None` if there are none, or an attempt is about to end.
+    /// The applications that the attempts wait for; `None` if an attempt is about to end.
     pub(super) fn callees(&self) -> Option<AwaitedCallees> {
         let mut called = Vec::new();
         for call in self.running.values() {
             add_once(&mut called, call.callee.as_ref()?);
-        }
-        if called.is_empty() && self.away.is_empty() {
-            return None;
         }
         Some(AwaitedCallees { called, away: self.away.clone() })
     }
@@ -260,7 +257,7 @@ impl Purpose {
     }
 }
 
-fn add_once(callees: &mut Vec<Callee>, callee: &Callee) {
+pub(super) fn add_once(callees: &mut Vec<Callee>, callee: &Callee) {
     if !callees.contains(callee) {
         callees.push(callee.clone());
     }

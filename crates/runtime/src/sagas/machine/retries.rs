@@ -27,9 +27,26 @@ use crate::retry::{Next, Policy, WorkClass};
 use crate::sagas::records::record::Blocker;
 use crate::sagas::replay::function::Function;
 use crate::scheduler::downtime::record_clocks;
+use crate::scheduler::refusals;
 use crate::scheduler::time::Now;
 
 impl Machine {
+    /// Returns true if a circuit breaker or a rate limit has refused the attempt at `step`, and the attempt does not
+    /// count. The step then waits for its turn, and records nothing.
+    #[cold]
+    pub(super) fn wait_for_turn(&mut self, step: u32, error: &JobError) -> bool {
+        let run = &self.run;
+        let Some(callee) = refusals::cause_of(error) else { return false };
+        let retry = retry_policy::policy_of(run, self.function.as_deref(), step);
+        let policy = Policy::new(WorkClass::Job, retry, &run.scheduler.node.limits);
+        if policy.counts_postponed(error.hints()) {
+            return false;
+        }
+        run.sagas.metrics.count_step("postponed");
+        self.attempts.refused.insert(step, callee);
+        true
+    }
+
     /// Records a failed attempt on this node, at `step` or at its compensation, with the time of the next attempt.
     ///
     /// Returns a blocker if only an operator or another release can help.

@@ -113,6 +113,17 @@ impl Run {
         }
     }
 
+    /// Queues a step that has got no slot for its first attempt, if it has a time limit.
+    pub(super) fn enqueue(&mut self, step: u32, function: Option<&Function>) {
+        let plan = &self.saga.history.step(step).plan;
+        let open = function.and_then(|function| function.open.get(&step));
+        let has_time_limit = open.is_some_and(|open| open.request.within.is_some());
+        if has_time_limit && !plan.is_queued && self.saga.failures.get(step).is_none() {
+            let plan = Plan { is_queued: true, ..plan.clone() };
+            self.push(step, SagaChange::Planned(Box::new(plan)));
+        }
+    }
+
     /// True if the build of this node has planned all steps of the run.
     pub(super) fn is_same_build(&self) -> bool {
         self.saga.record.build.is_some()

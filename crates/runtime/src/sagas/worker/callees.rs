@@ -6,6 +6,8 @@
 //! | only calls other applications | is in a slot of one of them |
 //! | has only callees that are away, or have no free slot | ends, and [parks](crate::scheduler::waiting_room) the saga |
 //!
+//! A circuit breaker or a rate limit that has refused a step counts as a callee that is away.
+//!
 //! A parked saga is still *running* in the journal, so parking costs no effect. It drops its open calls, which is as
 //! safe as a failover: the next attempt has the same key.
 
@@ -14,6 +16,8 @@ use std::pin::pin;
 use super::Worker;
 use crate::sagas::job::{QUEUE, command_in};
 use crate::sagas::machine::AwaitedCallees;
+use crate::scheduler::gate::Callee;
+use crate::scheduler::refusals;
 use crate::scheduler::waiting_room::Wait;
 
 /// What a worker does after it has started the due attempts.
@@ -64,6 +68,15 @@ impl Worker<'_> {
             limit: None,
         });
         Next::End
+    }
+
+    /// Waits for a turn at `guard` without parking, since other steps are running, and lets one refused step use it.
+    pub(super) async fn await_turn(&self, guard: &Callee) {
+        if let Some(turnstile) = &guard.gate.turnstile {
+            let is_urgent = false;
+            refusals::add_turn(turnstile.turn(&*self.scheduler.node.host, is_urgent).await);
+        }
+        self.machine.lock().admit_refused(guard);
     }
 
     /// Moves the worker from the slot of a callee into an ordinary one, which an attempt on this node needs.

@@ -22,6 +22,7 @@ use crate::command::commit::changed_meanwhile;
 use crate::sagas::hook::Moment;
 use crate::sagas::machine::TxCommand;
 use crate::sagas::start::local_start::AnswerWithOffset;
+use crate::sagas::step_slots;
 
 /// How long a waiting saga keeps its worker if a replay would be long.
 const LINGER: Duration = Duration::from_secs(1);
@@ -87,6 +88,7 @@ impl Worker<'_> {
                 machine.advance();
             }
 
+            machine.free_step_slots();
             if machine.run.saga.has_changes() {
                 if Failpoint::StepBeforePlan.is_active() {
                     machine.start_attempts(runner);
@@ -183,7 +185,8 @@ impl Worker<'_> {
         unless(attempts, future).await.expect("the attempts are always pending")
     }
 
-    /// Waits until an attempt may have a result, a pointer arrives, or a timer, a timeout or a retry is due.
+    /// Waits until an attempt may have a result, a pointer arrives, a step gets a slot or a turn, or a timer, a timeout
+    /// or a retry is due.
     async fn wait_for_attempts(&self, supervised: &mut Attempt) {
         let commands = &self.scheduler.commands;
 
@@ -201,14 +204,20 @@ impl Worker<'_> {
             supervised.set_resting(true);
 
             let mut times = self.machine.lock().next_due_times();
-            if self.machine.lock().has_callee_away() {
+            let guards = self.machine.lock().refusing_guards();
+            // A saga that cannot be parked must notice that it is no longer needed during a drain.
+            let is_unparked = !guards.is_empty() && !self.runner.can_park();
+            if self.machine.lock().has_callee_away() || is_unparked {
                 times.push(self.scheduler.now().after(AWAY_CHECK_INTERVAL));
             }
             let mut sleeps: Vec<_> =
                 times.iter().map(|time| Box::pin(time.wait(commands))).collect();
+            let mut turns: Vec<_> =
+                guards.iter().map(|guard| Box::pin(self.await_turn(guard))).collect();
             poll_fn(|cx| {
-                let is_due = sleeps.iter_mut().any(|sleep| sleep.as_mut().poll(cx).is_ready());
-                if is_due { Poll::Ready(()) } else { Poll::Pending }
+                let is_due = sleeps.iter_mut().any(|sleep| sleep.as_mut().poll(cx).is_ready())
+                    || turns.iter_mut().any(|turn| turn.as_mut().poll(cx).is_ready());
+                if is_due { Poll::Ready(()) } else { step_slots::poll_lacking(cx) }
             })
             .await;
         };
@@ -227,6 +236,7 @@ impl Worker<'_> {
     ///
     /// Returns true if the saga was woken in that time.
     async fn linger(&mut self) -> bool {
+        step_slots::drop_unneeded();
         let scheduler = self.scheduler;
         let machine = self.machine();
         let time = if !machine.is_idle() {

@@ -8,6 +8,7 @@ use super::report::AttemptReport;
 use crate::Pausable;
 use crate::base::job_error::JobError;
 use crate::retry::{Next, Policy, WorkClass};
+use crate::scheduler::refusals;
 use crate::sends::schedules::Occurrence;
 
 impl DueSend<'_> {
@@ -28,6 +29,10 @@ impl DueSend<'_> {
         }
         if let Next::Postponed(wait) = next {
             report.postponed(&self.send.record.failures, wait);
+            if let Some(callee) = refusals::cause_of(error) {
+                refusals::set_awaited(callee);
+                return Ok(());
+            }
         }
 
         let failures = self.send.record.failures.clone();

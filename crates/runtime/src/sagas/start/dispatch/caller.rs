@@ -36,7 +36,7 @@ use crate::sagas::machine::Machine;
 use crate::sagas::records::event::{RunStart, StoredResult};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::start::local_start::{AnswerWithOffset, Offer};
-use crate::sagas::{SagaId, SagaRecord, SagaRuntime};
+use crate::sagas::{SagaId, SagaRecord, SagaRuntime, step_slots};
 use crate::scheduler::time::Now;
 
 /// One call of a saga, without the type of its command.
@@ -114,6 +114,7 @@ impl<'a> Caller<'a> {
             // Free the admission slot before waiting. The saga's steps need those slots of `limits.in_flight`
             // themselves.
             drop(call);
+            step_slots::give_up();
             let AnswerWithOffset { answer, offset } =
                 self.wait_for_answer(&id, input, until, offer).await?;
             if let Some(job) = &job {
