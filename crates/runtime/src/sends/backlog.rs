@@ -1,7 +1,7 @@
-//! The metrics of the *backlog* of each command: its sends that are due and have not ended.
+//! The metrics of the *backlog* of each command: its sends that have become due and have not ended.
 //!
-//! A send is part of the backlog while it runs, waits for a slot, for its key or for its turn at a guard, or is paused
-//! or held. It is not while it waits for its time or for a retry. The leader finds the backlogs when it
+//! A send is part of the backlog while it runs, waits for a slot, for its key, for its turn at a guard or for a retry,
+//! or is paused or held. It is not while it waits for its time. The leader finds the backlogs when it
 //! [counts](super::job) the sends.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,6 @@ use prometheus_client::registry::Unit;
 
 use super::SendRecord;
 use crate::base::metrics::{Family, Metrics, set_gauge};
-use crate::base::retry_hints::Reason;
 use crate::scheduler::time::{Now, Time};
 
 /// The backlogs that one count has found so far.
@@ -27,7 +26,7 @@ pub(super) struct BacklogCount {
 #[derive(Clone, Copy, Default)]
 struct Backlog {
     sends: u64,
-    /// The wall time at which the oldest of these sends became due.
+    /// The wall time at which the oldest of these sends first became due.
     since_ms: Option<u64>,
 }
 
@@ -43,15 +42,15 @@ impl BacklogCount {
     pub(super) fn add(&mut self, record: &SendRecord, due: Time, now: Now) {
         let due_ms = now.wall_at(due).as_millis();
         let is_due = now.sleep_before(due).is_zero();
-        if !is_due {
+        if !is_due && !record.was_attempted() {
             self.next_due_ms = earlier(self.next_due_ms, due_ms);
-            if record.failures.hints().reason != Some(Reason::Queued) {
-                return;
-            }
+            return;
         }
 
-        // A send that a guard has postponed no longer has its first due time, so it adds nothing to the age.
-        let since_ms = is_due.then_some(due_ms);
+        let since_ms = match record.first_due_ms {
+            0 => is_due.then_some(due_ms),
+            first_due_ms => Some(first_due_ms),
+        };
         let command = record.command.name.as_str();
         if let Some(backlog) = self.by_command.get_mut(command) {
             backlog.sends += 1;

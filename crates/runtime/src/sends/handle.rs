@@ -172,7 +172,8 @@ impl<'a> Sends<'a> {
         self.change(name, Some(version), Change::Retry).await
     }
 
-    /// Makes a waiting send due now instead of later. If a `version` is given, the send must still have it.
+    /// Makes a waiting send due now instead of later. A send that this node keeps behind a circuit breaker or a rate
+    /// limit becomes the next of its command. If a `version` is given, the send must still have it.
     ///
     /// # Errors
     /// `not-found`, or `wrong-state` if it is due already, has another version, or its command is paused.
@@ -277,6 +278,10 @@ impl<'a> Sends<'a> {
         let due = send.due();
         let StoredSend { offset, record, .. } = send;
         let version = record.version(offset);
+        let now = self.0.scheduler.now();
+        let running = is_due_within(due, now, RUNNING_MARGIN, downtimes)
+            && self.parked_place(record.pointer(name).as_ref()).is_none();
+        let due = due.map(|due| record.wall_time_of(downtimes.apply(due), now));
         let Failures { attempts, mut last_error, .. } = record.failures;
         self.0.scheduler.node.error_texts.show(&mut last_error);
         Ok(SendStatus {
@@ -286,7 +291,7 @@ impl<'a> Sends<'a> {
             command: record.command.name,
             payload: None,
             progress,
-            due: due.map(|due| self.0.scheduler.now().wall_at(downtimes.apply(due))),
+            due,
             attempts,
             last_error: (attempts > 0).then_some(last_error),
             version,

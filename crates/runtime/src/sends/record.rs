@@ -4,7 +4,7 @@
 //! [pointer](crate::scheduler::pointer): a second record, whose key tells the scheduler when the send is due.
 
 use bytes::Bytes;
-use catga_core::{Offset, StreamName};
+use catga_core::{Offset, StreamName, Timestamp};
 use catga_journal::failpoints::Failpoint;
 use prost::Message;
 
@@ -110,6 +110,10 @@ pub(crate) struct SendRecord {
     /// Set if the send [recurs](super::recurring). The record then stands for the occurrence in its `context`.
     #[prost(message, optional, boxed, tag = "32")]
     pub(super) schedule: Option<Box<Recurrence>>,
+    /// The wall time at which the first attempt was due; zero if that is unknown. `due` cannot tell that after a failure
+    /// or a restart, since journal time stands still while no node runs.
+    #[prost(uint64, tag = "38")]
+    pub(super) first_due_ms: u64,
 }
 
 impl SendRecord {
@@ -221,6 +225,20 @@ impl SendRecord {
         value.encode_to_vec().into()
     }
 
+    /// True if a failed or postponed attempt is recorded.
+    pub(super) fn was_attempted(&self) -> bool {
+        self.failures.attempts > 0 || !self.failures.last_error.is_empty()
+    }
+
+    /// The wall time of the next attempt, which is at `due`. That of an overdue first attempt is the recorded one.
+    pub(super) fn wall_time_of(&self, due: Time, now: Now) -> Timestamp {
+        let is_recorded = self.first_due_ms > 0 && !self.was_attempted();
+        if is_recorded && now.sleep_before(due).is_zero() {
+            return Timestamp::from_millis(self.first_due_ms);
+        }
+        now.wall_at(due)
+    }
+
     pub(crate) fn is_dead_letter(&self) -> bool {
         self.due.is_none()
     }
@@ -278,6 +296,11 @@ impl SendRecord {
         writes: &mut Writes,
     ) {
         self.due = due;
+        if let Some(due) = due
+            && !self.was_attempted()
+        {
+            self.first_due_ms = Now::of(commands).wall_at(due).as_millis();
+        }
         self.nonce = commands.node.host.random();
 
         let recurs = self.schedule.is_some();

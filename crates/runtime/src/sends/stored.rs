@@ -116,6 +116,11 @@ impl StoredSend {
         Ok(has_first && journal.record(&retry).await?.is_none())
     }
 
+    /// The key of the pointer of the next attempt; `None` for a dead letter.
+    pub(super) fn next_pointer(&self) -> Option<StreamName> {
+        self.retry_pointer().or_else(|| self.record.pointer(&self.name))
+    }
+
     /// True if `pointer` is the first pointer of this send, or that of its retry.
     pub(super) fn has_pointer(&self, pointer: &StreamName) -> bool {
         let own_pointers = [self.retry_pointer(), self.record.pointer(&self.name)];

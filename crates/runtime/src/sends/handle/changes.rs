@@ -11,6 +11,7 @@ use catga_host::BoxFuture;
 use super::Sends;
 use super::running::{RUNNING_MARGIN, is_due_within};
 use crate::Pausable;
+use crate::base::supervisor::WorkKind;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::failures::Failures;
@@ -88,6 +89,14 @@ impl<'a> Sends<'a> {
             return Err(Fault::new(FaultCode::WrongState, message).of_call());
         }
 
+        // A parked send is due already. It cannot pass its breaker or limit, but it can be the next to try.
+        if let Some(pointer) = send.next_pointer()
+            && self.parked_place(Some(&pointer)).is_some()
+        {
+            self.0.scheduler.move_to_front(WorkKind::Send, &pointer);
+            return Ok(());
+        }
+
         // Refuse if an attempt may be running. Rewriting the record would make that attempt's commit fail with a
         // conflict, and the send would run a second time.
         let now = Box::pin(Now::at_least_the_leaders(commands)).await?;
@@ -116,6 +125,8 @@ impl<'a> Sends<'a> {
         // Do not trust a pause that has just ended.
         scheduler.commands.pauses.refresh(&scheduler.node).await?;
         let now = Box::pin(Now::at_least_the_leaders(&scheduler.commands)).await?;
+        let pointer = send.next_pointer();
+        let place = self.parked_place(pointer.as_ref());
         if self.may_run(&send, now, RUNNING_MARGIN).await? {
             let message = format!(
                 "cannot discard send {name}: it is due, so an attempt may be running. Wait until that has ended, or \
@@ -130,7 +141,9 @@ impl<'a> Sends<'a> {
         self.discard_stored(name, send).await?;
 
         // The removal may have taken longer than `RUNNING_MARGIN`, so that the send became due before it was gone.
-        if !is_held && is_due_within(due, now, host.now().saturating_sub(began), &downtimes) {
+        let has_stayed_parked = place.is_some() && place == self.parked_place(pointer.as_ref());
+        let was_idle = is_held || has_stayed_parked;
+        if !was_idle && is_due_within(due, now, host.now().saturating_sub(began), &downtimes) {
             let message = format!(
                 "send {name} is removed, but that took until it was due, so one attempt may have run"
             );

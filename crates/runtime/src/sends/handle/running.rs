@@ -3,13 +3,14 @@
 //! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it is
 //! newer than its pause, has long been paused, or is *held*.
 //!
-//! A held send does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`.
+//! A held send does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`. The node that runs a send also knows whether it is parked.
 
 use std::time::Duration;
 
 use catga_core::{Fault, Offset};
 
 use super::Sends;
+use crate::base::supervisor::WorkKind;
 use crate::command::balance::Workload;
 use crate::scheduler::downtime::Downtimes;
 use crate::scheduler::time::{Clock, Now, Time};
@@ -31,7 +32,13 @@ impl Sends<'_> {
     ) -> Result<bool, Fault> {
         let downtimes = Downtimes::read(self.0.scheduler.journal()).await?;
         Ok(is_due_within(send.due(), now, within, &downtimes)
+            && self.parked_place(send.next_pointer().as_ref()).is_none()
             && !self.is_held(&send.record, send.offset).await?)
+    }
+
+    /// The place of `pointer` in the [waiting room](crate::scheduler::waiting_room), if this node has parked it.
+    pub(super) fn parked_place(self, pointer: Option<&StreamName>) -> Option<u64> {
+        self.0.scheduler.parked_place(WorkKind::Send, pointer?)
     }
 
     /// True if no node attempts the send even when it is due, because it is held or paused. Its `record` was written at
