@@ -27,9 +27,9 @@ use super::stored::{StoredSend, failures_key};
 use super::{SendRuntime, recurring, remote};
 use crate::command::balance::Workload;
 use crate::command::commit::{Writes, changed_meanwhile};
-use crate::scheduler::{Scheduler, refusals};
 use crate::scheduler::runner::Runner;
 use crate::scheduler::workers::Mailbox;
+use crate::scheduler::{Scheduler, refusals};
 
 /// Handles all pointers in `mailbox`. After a fault they are put back, so that the next call handles them again.
 pub(super) async fn run(

@@ -20,7 +20,6 @@ use catga_core::{
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
 
-use crate::sagas::step_slots;
 use crate::applications::shards::passed_call;
 use crate::base::metrics::HandlerMetrics;
 use crate::calls::answer::{CallAnswer, Said};
@@ -29,6 +28,7 @@ use crate::command::admission::{Rehashed, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload, rehash};
 use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
+use crate::sagas::step_slots;
 
 /// If a subscriber, a send or a saga step makes a direct call and finds the callee down, its next attempt is postponed
 /// by this long.

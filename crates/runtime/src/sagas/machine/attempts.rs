@@ -85,7 +85,9 @@ impl Attempts {
         function: Option<&Function>,
     ) -> impl Iterator<Item = u32> {
         let is_due = move |step: &u32| {
-            !self.running.contains_key(step) && !self.refused.contains_key(step) && run.saga.failures.is_due(*step, run.now)
+            !self.running.contains_key(step)
+                && !self.refused.contains_key(step)
+                && run.saga.failures.is_due(*step, run.now)
         };
 
         // Commands with a `Tx` run one at a time, and so do compensations. A cancelled saga begins no more steps.
