@@ -1,9 +1,11 @@
 //! Sagas: their steps beside plain commands and Restate, sleeping sagas, timers, deleted pointers, and the driver alone.
+//! Also the schedules of handlers, which wait as sleeping sagas do.
 
 mod deleted;
 mod driver;
 mod goals;
 mod restate;
+pub(crate) mod schedules;
 pub(crate) mod service;
 mod sleepers;
 mod steps;
@@ -22,8 +24,9 @@ const TIMER_IDLE: &str = "timer/idle";
 const TIMER_BUSY: &str = "timer/busy";
 const DRIVER: &str = "driver";
 const DELETED: &str = "deleted";
-const CASES: [&str; 8] =
-    [IN_PROCESS, HTTP, CLUSTER, SLEEP, TIMER_IDLE, TIMER_BUSY, DRIVER, DELETED];
+const SCHEDULES: &str = "schedules";
+const CASES: [&str; 9] =
+    [IN_PROCESS, HTTP, CLUSTER, SLEEP, TIMER_IDLE, TIMER_BUSY, DRIVER, DELETED, SCHEDULES];
 
 const CLIENTS: [usize; 3] = [1, 64, 256];
 
@@ -48,7 +51,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         notes: vec![busy()?],
     };
     // The sleepers and the deleted pointers come last, since the disk may be busy after them.
-    for part in [driver::run, timers::run, steps::run, sleepers::run, deleted::run] {
+    for part in [driver::run, timers::run, steps::run, schedules::run, sleepers::run, deleted::run] {
         let (rows, note) = part(options)?;
         report.notes.extend((!rows.is_empty()).then_some(note));
         report.rows.extend(rows);

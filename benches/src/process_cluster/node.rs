@@ -17,6 +17,7 @@ use tracing_subscriber::prelude::*;
 use super::control::{Audit, ControlRequest};
 use super::{Backend, in_process, lease, name};
 use crate::orders::{self, CountOrders, GetOrder, OrderId, SlowOrders};
+use crate::saga::schedules::Renewals;
 use crate::saga::service::{PATH, RunSteps, Sagas};
 
 /// Options of a node.
@@ -78,7 +79,7 @@ pub(crate) fn run(args: &NodeArgs) -> Result<()> {
     let (lease_time, builder) = (limits.lease_time, Catga::builder().limits(limits));
     let (mut builder, mut routes) = (orders::with_service(builder), orders::routes());
     if args.sagas {
-        builder = builder.service(|_| Sagas::default());
+        builder = builder.service(|_| Sagas::default()).service(|_| Renewals);
         routes = routes.route(PATH, post::<RunSteps>());
     }
     if args.backend.slow_handlers {

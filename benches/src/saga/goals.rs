@@ -2,7 +2,7 @@
 
 use harness::{Figures, Goal, Report};
 
-use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SLEEP, TIMER_BUSY, TIMER_IDLE};
+use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SCHEDULES, SLEEP, TIMER_BUSY, TIMER_IDLE};
 
 type Figure = fn(&Figures) -> Option<f64>;
 
@@ -25,7 +25,10 @@ pub(super) fn goals(report: &Report) -> Vec<Goal> {
     let of = |case, subject, figure: Figure| figure(&report.row(case, subject, None)?.figures);
     let over_empty =
         |figure: Figure| Some(of(SLEEP, "catga", figure)? - of(SLEEP, "empty", figure)?);
+    let rss_of = |subject| of(SCHEDULES, subject, |figures| figures.rss_mb);
+    let of_delayed = rss_of("catga").zip(rss_of("delayed")).map(|(own, delayed)| own / delayed);
     for (case, what, value, limit) in [
+        (SCHEDULES, "× the rss of delayed jobs", of_delayed, 1.1),
         (SLEEP, "MB over empty", over_empty(|it| it.rss_mb), 20.0),
         (SLEEP, "ms over empty", over_empty(|it| it.ms), 1_000.0),
         (SLEEP, "bytes a saga", of(SLEEP, "catga", |it| it.bytes_per_op), 1_000.0),

@@ -35,6 +35,7 @@ pub(crate) fn all() -> impl Iterator<Item = Failpoint> {
         Failpoint::FailureEventApart,
         Failpoint::RejectedSendVanishes,
         Failpoint::FollowUpApart,
+        Failpoint::NextOccurrenceFromNow,
         Failpoint::OwnerUnchecked,
         Failpoint::EventReadInPart,
     ]);
@@ -158,6 +159,7 @@ pub(crate) fn of_workload(bug: Failpoint) -> Option<&'static str> {
             "the failure event of a send is recorded in a second effect, after its dead letter"
         }
         Failpoint::RejectedSendVanishes => "a rejected send is removed without a dead letter",
+        Failpoint::NextOccurrenceFromNow => "a schedule that is late skips occurrences",
         Failpoint::FollowUpApart => "the follow-up of a send is recorded in a second effect",
         Failpoint::ForgetsBeforeViews => "events are forgotten before a view has stored them",
         Failpoint::IncompleteViewUnreported => "a view that lacks forgotten events is no finding",

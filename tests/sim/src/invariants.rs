@@ -14,6 +14,7 @@ mod evaluations;
 mod exactly_once;
 mod failures;
 mod follow_ups;
+mod occurrences;
 mod history_reads;
 mod isolation;
 mod leaders;
@@ -52,6 +53,7 @@ pub(crate) use self::exactly_once::{
 };
 pub(crate) use self::failures::{check_failures, missing_reaction};
 pub(crate) use self::follow_ups::{check_follow_ups, missing_end_of_charge};
+pub(crate) use self::occurrences::check_occurrences;
 pub(crate) use self::history_reads::{Pages, check_former_state, check_pages, former_states};
 pub(crate) use self::isolation::{TriggerOutcome, check_isolated, is_definite};
 pub(crate) use self::leaders::Leaders;

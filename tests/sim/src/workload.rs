@@ -25,6 +25,7 @@ pub(crate) mod program;
 pub(crate) mod reads;
 pub(crate) mod refunds;
 pub(crate) mod releases;
+pub(crate) mod renewals;
 pub(crate) mod requests;
 pub(crate) mod tenants;
 pub(crate) mod world;

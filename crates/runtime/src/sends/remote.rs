@@ -118,8 +118,8 @@ pub(super) async fn rebind(calls: &Calls, send: &mut SendRecord) -> Result<bool,
 /// Calls the callee of `job` once, with the send's `command` in the current schema.
 ///
 /// If the command is a saga, the send is done once that saga has begun, just as within one application. But a send with
-/// a follow-up waits for the saga's end. If the send has expired and the callee withdraws it, the error is
-/// [`OwnError::Expired`].
+/// a follow-up or a schedule waits for the saga's end. If the send has expired and the callee withdraws it, the error
+/// is [`OwnError::Expired`].
 ///
 /// If the send `name` has had an effect at the callee, its receipt is added to the writes of its `removal`.
 pub(super) async fn attempt(
@@ -147,16 +147,17 @@ pub(super) async fn attempt(
         let error = JobError::permanent_because("the send has expired".to_owned());
         return Err(error.with_own(OwnError::Expired));
     }
+    let waits_for_saga = send.or_else.is_some() || send.schedule.is_some();
     match answer {
-        JobAnswer::Recorded { result: StepResult::Fault(fault), .. } if send.or_else.is_some() => {
+        JobAnswer::Recorded { result: StepResult::Fault(fault), .. } if waits_for_saga => {
             wait_for_saga(calls, job, fault)
         }
         answer => Ok(result_of_send(answer, job)),
     }
 }
 
-/// What the callee's `fault` means for a send with a follow-up. The sender cannot know whether a command of another
-/// application is a saga, and so cannot refuse that. The send asks again until the saga has ended.
+/// What the callee's `fault` means for a send with a follow-up or a schedule. The sender cannot know whether a command
+/// of another application is a saga. The send asks again until the saga has ended.
 fn wait_for_saga(calls: &Calls, job: &RemoteJob, fault: Fault) -> AttemptResult {
     if fault.code() != FaultCode::SagaRunning {
         return Ok(StepResult::Fault(fault));

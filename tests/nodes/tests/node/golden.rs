@@ -132,6 +132,7 @@ fn golden() -> Vec<PathBuf> {
         "routes",
         "saga-id-salt",
         "send-options",
+        "recurring-sends",
         "send-policies",
         "series-and-cancels",
         "shard-ids",

@@ -10,6 +10,7 @@ mod or_else;
 mod or_else_remote;
 mod policies;
 mod progress;
+mod recurring;
 mod schedules;
 mod states;
 mod untold;

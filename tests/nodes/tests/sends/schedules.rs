@@ -152,9 +152,9 @@ fn occurrences_that_were_missed_before_an_edit_still_run() {
 }
 
 #[test]
-fn an_occurrence_without_a_command_is_a_finding_and_gives_way_to_the_next() {
+fn an_occurrence_without_a_command_is_a_finding_and_waits_for_a_release() {
     run(1, async |host| {
-        let app = TestApp::start_with(&host, NO_SAGA, |node| {
+        let mut app = TestApp::start_with(&host, NO_SAGA, |node| {
             let schedule =
                 Schedule::new("hourly", "0 * * * *", |at| match &at.to_string()[11..13] {
                     "01" | "02" => note(&"a".repeat(100)),
@@ -167,10 +167,12 @@ fn an_occurrence_without_a_command_is_a_finding_and_gives_way_to_the_next() {
         .await;
         app.pass(61 * MINUTE).await;
         app.assert_warns("`limits.command_bytes`").await;
-        app.pass(HOUR).await;
-        app.assert_warns("schedule hourly has skipped").await;
-        app.pass(HOUR).await;
-        assert_eq!(app.notes().await, ["03"]);
+        app.pass(2 * HOUR).await;
+        app.assert_warns("`limits.command_bytes`").await;
+        app.configure = |node| hourly(node, Missed::All);
+        app.restart().await;
+        app.pass(SECOND).await;
+        assert_eq!(app.notes().await, ["01", "02", "03"]);
         assert_eq!(app.node().health().degraded, [""; 0]);
     });
 }

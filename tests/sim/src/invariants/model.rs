@@ -179,6 +179,7 @@ fn token_of(what: &Happened) -> Option<u64> {
         | Happened::Progressed(_)
         | Happened::Reacted(_)
         | Happened::ChargeStepped(_)
+        | Happened::RenewalStepped(_)
         | Happened::Used(_)
         | Happened::Granted { .. }
         | Happened::Explained

@@ -121,6 +121,7 @@ cases! {
     FailedReaction: "failed reactions", Some(Retries);
     FailedSendOfReaction: "failed apologies", Some(Retries);
     FailedDeliveryOfReaction: "unannounced reactions", Some(Retries);
+    ChangedSchedule: "changed schedules", Some(Retries);
     FollowUp: "follow-ups", Some(Retries);
     RejectedDeadLetter: "rejected dead letters", Some(Retries);
     StateDuringFaults: "states during the faults", Some(Retries);

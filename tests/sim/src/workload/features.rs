@@ -36,7 +36,7 @@ pub enum Feature {
     Concurrency,
     /// The indexes of accounts, and lists by them.
     Indexes,
-    /// Policies for retries, reactions to last failures, follow-ups, and kept statuses of sends.
+    /// Policies for retries, reactions to last failures, follow-ups, schedules of handlers, and kept statuses of sends.
     Retries,
 }
 

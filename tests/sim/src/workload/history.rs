@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
 use super::charges::ChargeStepped;
+use super::renewals::RenewalStepped;
 use super::exports::reactions::Reacted;
 use super::exports::{Order, Progress, Progressed};
 use super::fulfilment::messages::Recorded;
@@ -45,6 +46,7 @@ pub(crate) enum Happened {
     Progressed(Progressed),
     Reacted(Reacted),
     ChargeStepped(ChargeStepped),
+    RenewalStepped(RenewalStepped),
     Used(Used),
     /// A refund, as either release has recorded it.
     Granted {
@@ -208,6 +210,7 @@ fn decode(event: &NewEvent) -> Option<Happened> {
         (Handled::NAME, _) => Happened::Handled(payload(event)),
         (Progressed::NAME, _) => Happened::Progressed(payload(event)),
         (Reacted::NAME, _) => Happened::Reacted(payload(event)),
+        (RenewalStepped::NAME, _) => Happened::RenewalStepped(payload(event)),
         (ChargeStepped::NAME, _) => Happened::ChargeStepped(payload(event)),
         (Used::NAME, _) => Happened::Used(payload(event)),
         (Granted::NAME, _) => {

@@ -8,6 +8,7 @@ use catga::{Builder, Limits, RootKeys};
 
 use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::charges::Charges;
+use super::renewals::Renewals;
 use super::database::Database;
 use super::exports::{Exports, reactions};
 use super::features::Feature;
@@ -88,7 +89,7 @@ pub(crate) fn add_to(
     if world.has(Feature::Retries) {
         let exports = Exports { world: Arc::clone(world), release };
         builder = reactions::add_to(builder.service(|_| exports), world, release);
-        builder = builder.service(|_| Charges);
+        builder = builder.service(|_| Charges).service(|_| Renewals);
     }
     if world.has(Feature::Leases) {
         let printer = Printer(Arc::clone(world));

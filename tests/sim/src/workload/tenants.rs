@@ -6,6 +6,7 @@ use catga::{Builder, Context};
 use catga_core::{CurrentCall, CurrentCallScope};
 
 use super::charges::ChargeLog;
+use super::renewals::Subscription;
 use super::exports::ExportLog;
 use super::exports::reactions::Amendment;
 use super::fulfilment::messages::Ledger;
@@ -26,6 +27,7 @@ pub(super) fn declare(builder: Builder) -> Builder {
         .shared_by_tenants::<Claim>()
         .shared_by_tenants::<ExportLog>()
         .shared_by_tenants::<Ledger>()
+        .shared_by_tenants::<Subscription>()
         .shared_by_tenants::<Meter>()
         .shared_by_tenants::<Parcel>()
         .shared_by_tenants::<Tray>()

@@ -95,11 +95,6 @@ fn check_saga(commands: &Commands, record: &SendRecord) -> Result<(), String> {
             "it is a saga, whose occurrences would overlap; give it a `concurrency` of 1".into()
         );
     }
-    if catalog.callee_of(&record.command).is_some() {
-        return Err("it is a saga of another shard, whose occurrences could overlap; \
-                    schedule it in a command with the same shard key"
-            .into());
-    }
     Ok(())
 }
 

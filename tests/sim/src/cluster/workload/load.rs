@@ -18,7 +18,7 @@ use crate::workload::passes::IssuedPass;
 use crate::workload::pauses::pause_each;
 use crate::workload::requests::{Request, Response};
 use crate::workload::tenants::TENANTS;
-use crate::workload::{charges, exports};
+use crate::workload::{charges, exports, renewals};
 
 /// The average time between two orders, two alarms, and two requests that move parcels.
 const ORDER_INTERVAL_MS: u64 = 200;
@@ -128,7 +128,8 @@ pub(super) async fn send(run: WorkloadRun<'_>, ticks: Duration, mut rng: Rng) ->
         Box::pin(async move {
             host.sleep(ticks.mul_f64(rng.f64())).await;
             let charge = charges::order(number, nodes, rng.fork());
-            join(charge, exports::client::run(number, nodes, world, rng)).await;
+            let renewal = renewals::subscribe(number, nodes, world, rng.fork());
+            join3(charge, renewal, exports::client::run(number, nodes, world, rng)).await;
         })
     });
     let sends = join(alarms, join_all(exports));

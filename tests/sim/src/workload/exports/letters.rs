@@ -8,11 +8,11 @@ use super::reactions::{ANNOUNCE, Apologize, FIRST_ATTEMPTS, export_of_send};
 use super::{Fate, OUT_OF_ORDER, Progressed};
 use crate::Invariant;
 use crate::invariants::ExportHistory;
-use crate::workload::charges;
+use crate::workload::{charges, renewals};
 use crate::workload::coverage::Case;
 use crate::workload::world::World;
 
-/// Retries or discards the dead letters among the exports, the apologies and the charges.
+/// Retries or discards the dead letters among the exports, the apologies, the charges and the renewals.
 pub(crate) async fn settle_sends(node: &Node, world: &World) -> Result<(), Fault> {
     for send in node.letters().with_kinds(&[LetterKind::Send]).all().await? {
         if let Some(number) = export_of_send(send.id.strip_prefix("send:").expect("of a send")) {
@@ -32,6 +32,7 @@ pub(crate) async fn settle_sends(node: &Node, world: &World) -> Result<(), Fault
             }
         } else if send.source != <Apologize as catga::Message>::NAME {
             charges::settle(node, world, &send).await?;
+            renewals::settle(node, &send).await?;
             continue;
         }
         node.letters().discard_version(&send.id, send.version).await?;

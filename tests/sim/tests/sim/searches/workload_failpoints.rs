@@ -66,6 +66,7 @@ searches! {
     detects_failure_event_apart: FailureEventApart violates Reads;
     detects_rejected_send_vanishes: RejectedSendVanishes violates Completion;
     detects_follow_up_apart: FollowUpApart violates Completion;
+    detects_next_occurrence_from_now: NextOccurrenceFromNow violates Timers;
     detects_owner_unchecked: OwnerUnchecked violates Tenants;
     detects_event_read_in_part: EventReadInPart violates WholeValues;
 }
