@@ -51,7 +51,8 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         notes: vec![busy()?],
     };
     // The sleepers and the deleted pointers come last, since the disk may be busy after them.
-    for part in [driver::run, timers::run, steps::run, schedules::run, sleepers::run, deleted::run] {
+    for part in [driver::run, timers::run, steps::run, schedules::run, sleepers::run, deleted::run]
+    {
         let (rows, note) = part(options)?;
         report.notes.extend((!rows.is_empty()).then_some(note));
         report.rows.extend(rows);

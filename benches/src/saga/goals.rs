@@ -2,7 +2,9 @@
 
 use harness::{Figures, Goal, Report};
 
-use super::{CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SCHEDULES, SLEEP, TIMER_BUSY, TIMER_IDLE};
+use super::{
+    CLIENTS, CLUSTER, DELETED, DRIVER, HTTP, IN_PROCESS, SCHEDULES, SLEEP, TIMER_BUSY, TIMER_IDLE,
+};
 
 type Figure = fn(&Figures) -> Option<f64>;
 

@@ -39,7 +39,11 @@ impl Renewals {
         for id in cmd.first_id..cmd.first_id + BATCH {
             let first = tx.now() + WAIT + Duration::from_secs(id);
             if cmd.recurs {
-                tx.schedule(&("renew", id), Calendar::monthly(first, "Europe/Berlin"), Renew { id });
+                tx.schedule(
+                    &("renew", id),
+                    Calendar::monthly(first, "Europe/Berlin"),
+                    Renew { id },
+                );
             } else {
                 tx.send(Renew { id }).named(&("renew", id)).at(first);
             }

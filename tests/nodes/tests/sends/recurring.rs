@@ -155,12 +155,17 @@ fn a_renewal_from_january_31_keeps_its_day_and_its_hour_through_an_outage() {
 fn cron_has_the_last_day_of_a_month_and_each_weekday() {
     let cases = [
         ("0 18 L * *", "2026-03-31T17:00Z", ["a 01-31T17:00", "a 02-28T17:00", "a 03-31T16:00"]),
-        ("0 9 * * MON-FRI", "2026-01-05T09:00Z", ["a 01-01T08:00", "a 01-02T08:00", "a 01-05T08:00"]),
+        (
+            "0 9 * * MON-FRI",
+            "2026-01-05T09:00Z",
+            ["a 01-01T08:00", "a 01-02T08:00", "a 01-05T08:00"],
+        ),
     ];
     for (cron, until, expected) in cases {
         run(1, async move |host| {
             let app = start(&host).await;
-            commit(&app, move |tx| _ = tx.schedule(NAME, Calendar::cron(cron, BERLIN), renew("a"))).await;
+            commit(&app, move |tx| _ = tx.schedule(NAME, Calendar::cron(cron, BERLIN), renew("a")))
+                .await;
             reach(&app, until).await;
             assert_eq!(app.notes().await, expected);
         });
@@ -177,7 +182,8 @@ fn missed_occurrences_run_as_the_schedule_says() {
     for (missed, expected) in cases {
         run(1, async move |host| {
             let mut app = start(&host).await;
-            commit(&app, move |tx| _ = tx.schedule(NAME, hourly(), renew("a")).missed(missed)).await;
+            commit(&app, move |tx| _ = tx.schedule(NAME, hourly(), renew("a")).missed(missed))
+                .await;
             outage_until(&mut app, "2026-01-01T03:50Z").await;
             app.pass(15 * MINUTE).await;
             assert_eq!(app.notes().await, expected);
@@ -236,7 +242,8 @@ fn a_change_during_a_pause_loses_no_occurrence() {
         pause(&app).await;
         for (time, cron) in [("2026-01-01T02:20Z", "45 * * * *"), ("2026-01-01T03:20Z", "@daily")] {
             reach(&app, time).await;
-            commit(&app, move |tx| _ = tx.schedule(NAME, Calendar::cron(cron, "UTC"), renew("b"))).await;
+            commit(&app, move |tx| _ = tx.schedule(NAME, Calendar::cron(cron, "UTC"), renew("b")))
+                .await;
         }
         reach(&app, "2026-01-02T05:00Z").await;
         assert_eq!(app.notes().await, [""; 0]);
@@ -250,7 +257,8 @@ fn a_change_during_a_pause_loses_no_occurrence() {
 fn a_change_does_not_repeat_an_occurrence_that_runs_without_a_tx() {
     run(1, async |host| {
         let app = start(&host).await;
-        commit(&app, |tx| _ = tx.schedule(NAME, Calendar::daily(tx.now(), "UTC"), tell("slow"))).await;
+        commit(&app, |tx| _ = tx.schedule(NAME, Calendar::daily(tx.now(), "UTC"), tell("slow")))
+            .await;
         app.pass(SECOND).await;
         commit(&app, |tx| _ = tx.schedule(NAME, hourly(), tell("hourly"))).await;
         app.pass(20 * MINUTE).await;
@@ -386,10 +394,12 @@ fn what_cannot_work_is_refused_before_the_commit() {
             (Calendar::daily(at("2200-01-01T00:00Z"), BERLIN), "within 100 years"),
         ];
         for (calendar, expected) in calendars {
-            let why = refusal(&app, move |tx| _ = tx.schedule(NAME, calendar.clone(), renew("a"))).await;
+            let why =
+                refusal(&app, move |tx| _ = tx.schedule(NAME, calendar.clone(), renew("a"))).await;
             assert!(why.contains(expected), "{why}");
         }
-        let why = refusal(&app, |tx| _ = tx.schedule(NAME, hourly(), Collect).concurrency("a", 2)).await;
+        let why =
+            refusal(&app, |tx| _ = tx.schedule(NAME, hourly(), Collect).concurrency("a", 2)).await;
         assert!(why.contains("would overlap"), "{why}");
         assert_eq!(names(app.node()).await, [""; 0]);
 
@@ -433,7 +443,8 @@ fn each_tenant_has_its_own_schedule_and_its_own_dead_letters() {
         let mut notes = app.notes().await;
         notes.sort();
         assert_eq!(notes, ["a 01-01T01:00", "a 01-01T01:00", "a 01-01T02:00", "last 01-01T01:00"]);
-        let expected = ["renew%@globex", "renew%@initech", "renew@2026-01-01T02:00:00.000Z%@initech"];
+        let expected =
+            ["renew%@globex", "renew%@initech", "renew@2026-01-01T02:00:00.000Z%@initech"];
         assert_eq!(names(app.node()).await, expected);
     });
 }
@@ -590,13 +601,19 @@ fn write_golden(golden: &Path) {
             let first = at("2026-01-31T09:00+01:00");
             tx.schedule("changed", hourly(), renew("changed"));
             tx.schedule("monthly", Calendar::monthly(first, BERLIN), renew("no")).or_else(Suspend);
-            tx.schedule("one", Calendar::daily(first, BERLIN).every(2), renew("one")).missed(Missed::One);
-            tx.schedule("none", Calendar::weekly(first, BERLIN), renew("none")).missed(Missed::None);
+            tx.schedule("one", Calendar::daily(first, BERLIN).every(2), renew("one"))
+                .missed(Missed::One);
+            tx.schedule("none", Calendar::weekly(first, BERLIN), renew("none"))
+                .missed(Missed::None);
         })
         .await;
         host.set_wall(at("2026-01-01T02:30Z"));
         commit_at(&node, &partner, |tx| {
-            tx.schedule("changed", Calendar::yearly(at("2026-02-01T00:00Z"), "UTC"), renew("changed"));
+            tx.schedule(
+                "changed",
+                Calendar::yearly(at("2026-02-01T00:00Z"), "UTC"),
+                renew("changed"),
+            );
         })
         .await;
         node.shutdown().await;

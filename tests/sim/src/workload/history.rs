@@ -11,7 +11,6 @@ use serde::de::DeserializeOwned;
 
 use super::accounts::{Changed, Earned, Tallied};
 use super::charges::ChargeStepped;
-use super::renewals::RenewalStepped;
 use super::exports::reactions::Reacted;
 use super::exports::{Order, Progress, Progressed};
 use super::fulfilment::messages::Recorded;
@@ -23,6 +22,7 @@ use super::parcels::{Arrived, Departed, Handled, Move};
 use super::refunds::Booked;
 use super::refunds::second::{Explained, Granted};
 use super::releases::{first, second};
+use super::renewals::RenewalStepped;
 
 /// An event of the workload.
 #[derive(Clone, Debug)]

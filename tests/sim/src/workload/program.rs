@@ -8,7 +8,6 @@ use catga::{Builder, Limits, RootKeys};
 
 use super::accounts::{Accounts, Cache, ChangeAccount, Changed};
 use super::charges::Charges;
-use super::renewals::Renewals;
 use super::database::Database;
 use super::exports::{Exports, reactions};
 use super::features::Feature;
@@ -19,6 +18,7 @@ use super::lockers::Lockers;
 use super::names::{HASHES, NAMES, Names, Register};
 use super::parcels::Parcels;
 use super::releases::{Release, first, second};
+use super::renewals::Renewals;
 use super::world::World;
 use super::{refunds, tenants};
 

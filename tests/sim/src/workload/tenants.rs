@@ -6,7 +6,6 @@ use catga::{Builder, Context};
 use catga_core::{CurrentCall, CurrentCallScope};
 
 use super::charges::ChargeLog;
-use super::renewals::Subscription;
 use super::exports::ExportLog;
 use super::exports::reactions::Amendment;
 use super::fulfilment::messages::Ledger;
@@ -15,6 +14,7 @@ use super::meters::Meter;
 use super::names::Claim;
 use super::parcels::Parcel;
 use super::releases::first::Wallet;
+use super::renewals::Subscription;
 
 pub(crate) const TENANTS: [&str; 2] = ["acme", "globex"];
 

@@ -18,11 +18,11 @@ use crate::client::Endpoint;
 use crate::cluster::machine::Machine;
 use crate::invariants::{
     Excuses, Forgettable, ParcelWork, SERVE_WAIT, check_appends, check_delivery_order,
-    check_failures, check_follow_ups, check_occurrences, check_history_of, check_model, check_no_secret, check_order,
-    check_people, check_refunds, check_refusals, check_repeated, check_steps, check_tenants,
-    check_tickets, check_timers, check_views, missing_booking, missing_delivery, missing_effect,
-    missing_end_of_charge, missing_reaction, missing_receipt, missing_reminder, open_work,
-    unexplained_finding,
+    check_failures, check_follow_ups, check_history_of, check_model, check_no_secret,
+    check_occurrences, check_order, check_people, check_refunds, check_refusals, check_repeated,
+    check_steps, check_tenants, check_tickets, check_timers, check_views, missing_booking,
+    missing_delivery, missing_effect, missing_end_of_charge, missing_reaction, missing_receipt,
+    missing_reminder, open_work, unexplained_finding,
 };
 use crate::workload::coverage::Case;
 use crate::workload::features::Feature;

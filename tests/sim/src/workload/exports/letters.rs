@@ -8,9 +8,9 @@ use super::reactions::{ANNOUNCE, Apologize, FIRST_ATTEMPTS, export_of_send};
 use super::{Fate, OUT_OF_ORDER, Progressed};
 use crate::Invariant;
 use crate::invariants::ExportHistory;
-use crate::workload::{charges, renewals};
 use crate::workload::coverage::Case;
 use crate::workload::world::World;
+use crate::workload::{charges, renewals};
 
 /// Retries or discards the dead letters among the exports, the apologies, the charges and the renewals.
 pub(crate) async fn settle_sends(node: &Node, world: &World) -> Result<(), Fault> {
