@@ -479,6 +479,34 @@ mod sends_and_schedules {
     }
 }
 
+mod schedule_for_each_subscription {
+    program!("guide/sends-and-schedules.md#a-schedule-for-each-subscription");
+
+    contract! { Api: Subscribe, Renew, Cancel }
+
+    #[test]
+    fn each_subscription_renews_until_it_is_cancelled() {
+        let builder = |_: &Shard| Catga::builder().service(|_| Subscriptions);
+        let program = Program::new::<Api>(PROGRAM, builder).keys(|shards| {
+            let shards = shards.key(|cmd: &Subscribe| cmd.id).key(|cmd: &Cancel| cmd.id);
+            shards.key(|cmd: &Renew| cmd.id).streams::<Subscription>()
+        });
+        program.needs(declarations!(.sends::<Renew>())).check(async |app| {
+            let first = app.host.wall() + std::time::Duration::from_secs(10);
+            for id in 0..12 {
+                app.node().send(Subscribe { id, first }).await.unwrap();
+            }
+            for id in 5..12 {
+                app.node().send(Cancel { id }).await.unwrap();
+            }
+            app.pass_seconds(15).await;
+            let renewed = app.recorded::<Renewed>().await;
+            let renewed = sorted(renewed.iter().map(|event| (event.id, event.from)));
+            assert_eq!(renewed, Vec::from_iter((0..5).map(|id| (id, first))));
+        });
+    }
+}
+
 mod status_of_a_send {
     program!("guide/sends-and-schedules.md#the-status-of-a-send");
 

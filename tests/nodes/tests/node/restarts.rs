@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use catga::bridges::{BrokerMessage, Inbox, MemoryBroker};
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Missed, Schedule};
+use catga::{Builder, FaultCode};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, run};
 
@@ -159,21 +159,14 @@ fn a_node_subscriber_gets_the_answer_of_a_saga_during_a_shutdown() {
 }
 
 #[test]
-fn the_findings_of_schedules_outlast_a_restart() {
+fn the_finding_of_a_schedule_outlasts_a_restart() {
     run(1, async |host| {
         host.set_wall("2027-01-01T10:00:10Z".parse::<Timestamp>().expect("a time"));
         for seconds in [120, 5] {
-            let skipped = Schedule::new("skipped", "* * * * *", |_| -> File {
-                std::panic::resume_unwind(Box::new("no command"))
-            });
-            let builder = Catga::builder()
-                .schedule("rejected", "* * * * *", || Review(Case::Rejected))
-                .schedule_with(skipped.missed(Missed::All));
+            let builder = Catga::builder().schedule("rejected", "* * * * *", || Review(Case::Rejected));
             let (node, _) = start(&host, builder).await;
             pass(&node, seconds).await;
-            for code in ["schedule-rejected", "schedule-skipped"] {
-                assert!(codes(&node).contains(&code), "{code} after {seconds} s");
-            }
+            assert!(codes(&node).contains(&"schedule-rejected"), "after {seconds} s");
             node.shutdown().await;
         }
     });

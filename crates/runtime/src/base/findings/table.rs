@@ -186,7 +186,8 @@ findings! {
         ProjectionLarge = "projection-large" (pub projection), Cause, "The projection {projection} is large";
         /// [Sagas](operating-sagas.md#health) are past half of the limits of a run.
         SagasLarge = "sagas-large" (), Cause, "Sagas approach the limits of a run";
-        /// The command of the last [occurrence](../reference/schedule-rules.md#occurrences) could not be made.
+        /// The command of an [occurrence](../reference/schedule-rules.md#occurrences) could not be made: that crashes the
+        /// process, or a former release has skipped the occurrence.
         ScheduleSkipped = "schedule-skipped" (schedule), Cause, "A schedule has skipped an occurrence";
         /// Its folds write [a table of another program](../reference/view-rules.md#tables-of-other-programs), so a
         /// rebuild stops it.

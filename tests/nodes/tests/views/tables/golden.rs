@@ -93,22 +93,10 @@ async fn start_troubled(dir: &Path, cron: &str) -> Node {
     node
 }
 
-/// `GOLDEN_UNLISTED=DIR` writes such a directory.
+/// The directory is from a release that skipped an occurrence whose command could not be made.
 #[tokio::test]
 async fn unlisted_effects_and_the_findings_of_schedules_are_readable() {
     const RARELY: &str = "0 0 29 2 *";
-    if let Some(path) = std::env::var_os("GOLDEN_UNLISTED") {
-        start_troubled(path.as_ref(), "* * * * * *").await.shutdown().await;
-        let node = start_troubled(path.as_ref(), RARELY).await;
-        for cents in [-1, 1, 2, 3, 4] {
-            sell(&node, "tea", &[cents]).await;
-        }
-        while node.schedules().await.expect("listed").iter().any(|it| !it.cron.starts_with(RARELY))
-        {
-            tokio::task::yield_now().await;
-        }
-        node.shutdown().await;
-    }
     let dir = tempfile::tempdir().expect("a directory");
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/tables/unlisted"), dir.path());
     let node = start_troubled(dir.path(), RARELY).await;
