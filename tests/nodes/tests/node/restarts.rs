@@ -163,7 +163,8 @@ fn the_finding_of_a_schedule_outlasts_a_restart() {
     run(1, async |host| {
         host.set_wall("2027-01-01T10:00:10Z".parse::<Timestamp>().expect("a time"));
         for seconds in [120, 5] {
-            let builder = Catga::builder().schedule("rejected", "* * * * *", || Review(Case::Rejected));
+            let builder =
+                Catga::builder().schedule("rejected", "* * * * *", || Review(Case::Rejected));
             let (node, _) = start(&host, builder).await;
             pass(&node, seconds).await;
             assert!(codes(&node).contains(&"schedule-rejected"), "after {seconds} s");
