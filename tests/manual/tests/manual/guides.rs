@@ -392,29 +392,30 @@ mod failed_deliveries {
 mod failed_sends {
     program!("guide/retries.md#reacting-to-the-last-failure");
 
-    contract! { Api: Issue, Mail }
+    contract! { Api: Issue, Charge, MarkUnpaid }
 
-    struct Mailer;
+    struct Acquirer;
 
     #[service]
-    impl Mailer {
-        async fn mail(&self, cmd: Mail) -> Answer<()> {
-            if cmd.invoice < 6 { Err(Fault::internal("no such mailbox").into()) } else { Ok(()) }
+    impl Acquirer {
+        async fn charge(&self, cmd: Charge) -> Answer<()> {
+            if cmd.invoice < 6 { Err(Fault::invalid("no such card").into()) } else { Ok(()) }
         }
     }
 
     #[test]
-    fn each_failed_mail_marks_its_invoice() {
-        let builder = |_: &Shard| Catga::builder().service(|_| Billing).service(|_| Mailer);
+    fn each_failed_charge_marks_its_invoice() {
+        let builder = |_: &Shard| Catga::builder().service(|_| Billing).service(|_| Acquirer);
         let program = Program::new::<Api>(PROGRAM, builder).keys(|shards| {
-            shards.key(|cmd: &Issue| cmd.invoice).key(|cmd: &Mail| cmd.invoice).streams::<Invoice>()
+            let shards = shards.key(|cmd: &Issue| cmd.invoice).key(|cmd: &Charge| cmd.invoice);
+            shards.key(|cmd: &MarkUnpaid| cmd.invoice).streams::<Invoice>()
         });
-        program.needs(declarations!(.sends::<Mail>())).check(async |app| {
+        program.check(async |app| {
             for invoice in 0..12 {
                 app.node().send(Issue { invoice }).await.unwrap();
             }
             app.pass_seconds(120).await;
-            let marked = app.recorded::<Undeliverable>().await;
+            let marked = app.recorded::<Unpaid>().await;
             assert_eq!(sorted(marked.iter().map(|event| event.invoice)), sorted(0..6));
         });
     }
