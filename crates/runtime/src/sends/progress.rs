@@ -277,6 +277,17 @@ async fn write(scheduler: Arc<Scheduler>, name: String, begun: StoredProgress, l
     }
 }
 
+/// Deletes the progress of the send `name`, whose attempt has ended without a change of its record.
+pub(super) async fn forget(scheduler: &Scheduler, name: &str) -> Result<(), Fault> {
+    let Some(stored) = scheduler.journal().record(&progress_key(name)).await? else {
+        return Ok(());
+    };
+    let mut writes = Writes::default();
+    writes.require(progress_key(name), Some(stored.offset));
+    writes.delete(progress_key(name));
+    scheduler.commit(writes).await.map(drop)
+}
+
 /// Deletes the progress of the attempts that have ended.
 pub(super) async fn tidy(scheduler: &Scheduler) -> Result<(), Fault> {
     let journal = scheduler.journal();

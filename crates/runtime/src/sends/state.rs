@@ -219,7 +219,8 @@ async fn find_stored(
                 Found::Pending {
                     attempts: record.failures.attempts,
                     running: StoredProgress::read(journal, name, &send).await?,
-                    keeps_status: record.policy().keep_status_ms > 0,
+                    // A schedule has no end whose status it could keep.
+                    keeps_status: record.policy().keep_status_ms > 0 || record.schedule.is_some(),
                 }
             }));
         }

@@ -100,6 +100,7 @@ async fn handle_pointers(
                 && let Some(send) = Box::pin(StoredSend::read(scheduler.journal(), name)).await?
             {
                 remote::park(mailbox, &send, pointers, callee);
+                Box::pin(super::progress::forget(scheduler, name)).await?;
             }
         }
         work.advanced();
