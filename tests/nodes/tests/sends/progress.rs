@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga::prelude::*;
-use catga::resilience::Retry;
+use catga::resilience::{Rate, Retry};
 use catga::{Builder, Context, DataDir, Progress, SendState};
 use catga_core::CurrentCall;
 use catga_host::Host;
@@ -22,6 +22,7 @@ enum Order {
     InAnHour,
     Unkept,
     WithTx,
+    Upload,
     Cancel,
 }
 
@@ -36,6 +37,28 @@ struct Export {
 #[derive(Command, Serialize, Deserialize)]
 #[command(name = "export.book", reply = u64)]
 struct Book {}
+
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "export.upload")]
+struct Upload {}
+
+/// Its store takes one call a minute, and an upload makes two.
+struct Uploads {
+    host: Arc<VirtualHost>,
+    store: Outside<std::io::Error>,
+}
+
+#[service]
+impl Uploads {
+    async fn upload(&self, _cmd: Upload) -> Answer<()> {
+        for part in 1..=2 {
+            self.store.call(|| async { Ok(()) }).await?;
+            Progress::report(part, 2);
+            self.host.sleep(SECOND).await;
+        }
+        Ok(())
+    }
+}
 
 const PER_SECOND: u64 = 100_000;
 
@@ -58,6 +81,9 @@ impl Exports {
             }
             Order::WithTx => {
                 tx.send(Book {}).named("book").keep_status(HOUR);
+            }
+            Order::Upload => {
+                tx.send(Upload {}).named("upload");
             }
             Order::Cancel => tx.unsend("export"),
         }
@@ -100,7 +126,7 @@ async fn order(node: &Node, order: Order) {
     node.send(order).context(caller("ann")).await.expect("ordered");
 }
 
-type State = Option<SendState<u64, catga::NoError>>;
+type State = Option<SendState<u64, NoError>>;
 
 async fn state(node: &Node) -> State {
     node.sends().state::<Export>("export").await.expect("read")
@@ -165,6 +191,24 @@ fn a_report_does_not_show_for_a_replaced_removed_or_failed_job() {
             host.sleep(10 * SECOND).await;
             assert_eq!(state(&node).await, Some(expected));
         }
+    });
+}
+
+#[test]
+fn a_job_that_waits_behind_a_rate_limit_is_not_running() {
+    run(1, async |host| {
+        let of_uploads = host.clone();
+        let builder = builder(&host).service(move |wiring| {
+            let store = wiring.outside("store").rate(Rate::per_minute(1));
+            Uploads { host: of_uploads, store }
+        });
+        let node = builder.start().await.expect("it starts");
+        let state = async || node.sends().state::<Upload>("upload").await.expect("read");
+        order(&node, Order::Upload).await;
+        host.sleep(SECOND / 2).await;
+        assert!(matches!(state().await, Some(SendState::Running { .. })));
+        host.sleep(20 * SECOND).await;
+        assert_eq!(state().await, Some(SendState::Pending { attempts: 0 }));
     });
 }
 
