@@ -252,7 +252,7 @@ impl Printer {
 
 #[tokio::test]
 async fn a_shard_refuses_the_route_since_another_shard_may_have_the_job() {
-    let shards = Shards::placed("printer", ["a"], |_| Some(0)).key(|_: &Print| 1_u32);
+    let shards = Shards::placed("printer", ["a", "b"], |_| Some(0)).key(|_: &Print| 1_u32);
     let name = &shards.applications()[0];
     let memory = MemoryCalls::new();
     let import = Import::sharded(shards.clone(), |_| memory.of(name)).contract::<PrinterApi>();
