@@ -23,7 +23,7 @@ fn each_send_runs_once_at_its_time_across_a_power_cut() {
             tx.send(note("date")).at(date);
             tx.send(note("delay")).after(10 * MINUTE);
             tx.send(note("slow")).at(Timestamp::default());
-            tx.send(note("no"));
+            tx.send(note("no")).ignore_rejection();
         });
         sent.await.expect("sent");
         app.pass(SECOND).await;
