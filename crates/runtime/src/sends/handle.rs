@@ -279,8 +279,6 @@ impl<'a> Sends<'a> {
         let StoredSend { offset, record, .. } = send;
         let version = record.version(offset);
         let now = self.0.scheduler.now();
-        let running = is_due_within(due, now, RUNNING_MARGIN, downtimes)
-            && self.parked_place(record.pointer(name).as_ref()).is_none();
         let due = due.map(|due| record.wall_time_of(downtimes.apply(due), now));
         let Failures { attempts, mut last_error, .. } = record.failures;
         self.0.scheduler.node.error_texts.show(&mut last_error);

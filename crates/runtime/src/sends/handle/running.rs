@@ -3,11 +3,12 @@
 //! The journal does not record that an attempt has begun. So a send counts as running whenever it is due, unless it is
 //! newer than its pause, has long been paused, or is *held*.
 //!
-//! A held send does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`. The node that runs a send also knows whether it is parked.
+//! A held send does not run until an operator allows it, as after a restore or a start with `CATGA_HOLD_JOBS`.
+//! The node that runs a send also knows whether it is parked.
 
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
+use catga_core::{Fault, Offset, StreamName};
 
 use super::Sends;
 use crate::base::supervisor::WorkKind;
