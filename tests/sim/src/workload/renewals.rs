@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::Message;
 use catga::prelude::*;
-use catga::status::SendStatus;
+use catga::admin::Letter;
 use catga_host::Host;
 use fastrand::Rng;
 
@@ -108,9 +108,9 @@ pub(crate) async fn subscribe(number: u64, nodes: Endpoints<'_>, world: &World, 
 }
 
 /// Retries the dead `letter` if it is of an occurrence, whose attempts the faults have then interrupted.
-pub(crate) async fn settle(node: &Node, letter: &SendStatus) -> Result<(), Fault> {
-    if letter.command != Renew::NAME {
+pub(crate) async fn settle(node: &Node, letter: &Letter) -> Result<(), Fault> {
+    if letter.source != Renew::NAME {
         return Ok(());
     }
-    node.sends().retry_version(&letter.name, letter.version).await
+    node.letters().retry_version(&letter.id, letter.version).await
 }
