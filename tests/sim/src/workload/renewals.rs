@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use catga::Message;
-use catga::prelude::*;
 use catga::admin::Letter;
+use catga::prelude::*;
 use catga_host::Host;
 use fastrand::Rng;
 
