@@ -27,6 +27,8 @@ mod search;
 mod services;
 mod start;
 mod tables;
+#[cfg(feature = "services")]
+mod waiting;
 
 use anyhow::Result;
 use clap::Parser;
@@ -76,6 +78,9 @@ enum Bench {
     /// The bytes of a day of backups, with a large table whose events are forgotten
     #[cfg(feature = "databases")]
     Backups(Options),
+    /// The transactions that jobs cost behind an open circuit breaker
+    #[cfg(feature = "services")]
+    Waiting(Options),
     /// Searches among sagas: the cases `most-ended` and `all-open`
     Search(Options),
     /// A server for `edge`, which runs until its input closes
@@ -112,7 +117,7 @@ impl Bench {
             #[cfg(feature = "databases")]
             Self::Adoption(_) => false,
             #[cfg(feature = "services")]
-            Self::Accounts { .. } => false,
+            Self::Accounts { .. } | Self::Waiting(_) => false,
             _ => true,
         }
     }
@@ -154,6 +159,8 @@ fn main() -> Result<()> {
         Bench::Adoption(options) => adoption::run(&options),
         #[cfg(feature = "databases")]
         Bench::Backups(options) => backups::run(&options),
+        #[cfg(feature = "services")]
+        Bench::Waiting(options) => waiting::run(&options),
         Bench::Search(options) => search::run(&options),
         #[cfg(feature = "backends")]
         Bench::Function { subject } => start::function::serve(subject),

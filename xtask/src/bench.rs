@@ -41,10 +41,10 @@ const INSIDE: &str = "catga-benches";
 const OUTSIDE: &str = "catga-bench-outside";
 
 /// Checked here, so that a wrong name fails before the build.
-const NAMES: [&str; 19] = [
+const NAMES: [&str; 20] = [
     "race", "pgo", "local", "journal", "edge", "events", "growth", "start", "cluster", "failover",
     "tables", "saga", "backends", "overload", "services", "adoption", "backups", "conduit",
-    "search",
+    "waiting", "search",
 ];
 
 /// Options of `cargo xtask bench`.
@@ -65,6 +65,9 @@ pub(crate) struct Args {
     /// Only these numbers of clients
     #[arg(long, value_name = "N,…")]
     clients: Option<String>,
+    /// The number of jobs of `waiting`
+    #[arg(long, value_name = "N")]
+    size: Option<String>,
 }
 
 impl Args {
@@ -93,7 +96,7 @@ impl Args {
         match self.name.as_str() {
             "adoption" | "backups" | "events" | "tables" => Some(DATABASES),
             "backends" => Some(BACKENDS),
-            "services" => Some(SERVICES),
+            "services" | "waiting" => Some(SERVICES),
             OF_STARTS if !self.measures_only_builds() => Some(BACKENDS),
             _ => None,
         }
@@ -108,6 +111,7 @@ impl Args {
 pub(crate) fn run(args: &Args) -> Result<()> {
     let selects = args.only.is_some() || args.cases.is_some() || args.clients.is_some();
     ensure!(args.name != ALL || !selects, "--only, --cases and --clients need one benchmark");
+    ensure!(args.size.is_none() || args.name == "waiting", "only `waiting` has --size");
     if args.name == ALL || args.feature_of_servers().is_some() {
         // A benchmark needs few of them, and fails if it lacks one.
         for error in catga_servers::install_missing() {
@@ -174,7 +178,7 @@ fn with_options(mut command: Command, args: &Args, commit: &str) -> Command {
     if args.quick {
         command.arg("--quick");
     }
-    let chosen = [("--only", &args.only), ("--cases", &args.cases), ("--clients", &args.clients)];
+    let chosen = [("--only", &args.only), ("--cases", &args.cases), ("--clients", &args.clients), ("--size", &args.size)];
     for (option, chosen) in chosen {
         command.args(chosen.iter().flat_map(|chosen| [option, chosen]));
     }
@@ -208,6 +212,7 @@ mod tests {
             only: Some("catga,direct".to_owned()),
             cases: Some("create".to_owned()),
             clients: Some("1,64".to_owned()),
+            size: None,
         };
         let command = command(&args, INSIDE, "abc123-dirty");
         let arguments: Vec<_> = command.get_args().map(|arg| arg.to_string_lossy()).collect();
@@ -224,7 +229,7 @@ mod tests {
     fn builds_are_measured_by_an_unoptimized_program() {
         let is_optimized = |cases: &str| {
             let (name, cases) = (OF_STARTS.to_owned(), Some(cases.to_owned()));
-            let args = Args { name, quick: false, only: None, cases, clients: None };
+            let args = Args { name, quick: false, only: None, cases, clients: None, size: None };
             command(&args, INSIDE, "abc123").get_args().any(|arg| arg == "release")
         };
         assert!(!is_optimized("size,new/edit") && is_optimized("size,function/new"));
@@ -234,7 +239,7 @@ mod tests {
     fn the_shipped_service_is_measured_without_a_build_of_the_other_benchmarks() {
         let programs = |name: &str, only: Option<&str>| {
             let (name, only) = (name.to_owned(), only.map(str::to_owned));
-            Args { name, quick: false, only, cases: None, clients: None }.programs()
+            Args { name, quick: false, only, cases: None, clients: None, size: None }.programs()
         };
         assert_eq!(programs(OF_GROWTH, Some("order-cluster")), [OUTSIDE]);
         assert_eq!(programs(OF_GROWTH, Some("catga")), [INSIDE]);
@@ -254,7 +259,7 @@ mod tests {
     }
 
     fn without_options(name: &str) -> Args {
-        Args { name: name.to_owned(), quick: false, only: None, cases: None, clients: None }
+        Args { name: name.to_owned(), quick: false, only: None, cases: None, clients: None, size: None }
     }
 
     fn features(command: &Command) -> Vec<&OsStr> {

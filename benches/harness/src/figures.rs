@@ -10,6 +10,8 @@ pub struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub events: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub ops_per_s: Option<f64>,
     /// The rate as a multiple of that of a peer.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -13,6 +13,9 @@ pub struct Options {
     /// Only these numbers of clients
     #[arg(long, value_name = "N,…", value_delimiter = ',')]
     pub clients: Vec<usize>,
+    /// The number of jobs of `waiting`
+    #[arg(long, value_name = "N")]
+    pub size: Option<u64>,
 }
 
 impl Options {

@@ -8,6 +8,7 @@ type Figure = fn(&Row) -> Option<f64>;
 /// Possible columns in order. Empty ones are omitted.
 const COLUMNS: &[(&str, Figure)] = &[
     ("events", |row| row.figures.events.map(|events| events as f64)),
+    ("transactions", |row| row.figures.transactions.map(|count| count as f64)),
     ("ops/s", |row| row.figures.ops_per_s),
     ("of etcd", |row| row.figures.of_etcd),
     ("of postgres", |row| row.figures.of_postgres),

@@ -72,7 +72,8 @@ pub struct SendStatus {
     pub version: u64,
     /// True if an attempt may be running: the send is due, or will be within a second. It is false for a send that is
     /// held (kept from running, as after a restore), and for a paused send that is newer than its pause, or has been
-    /// paused for so long that any attempt has ended.
+    /// paused for so long that any attempt has ended. On the node that runs the send, usually the leader, it is also
+    /// false while the send waits for a circuit breaker, a rate limit or another application.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub running: bool,
     /// What the running attempt has last [reported](Progress::report).

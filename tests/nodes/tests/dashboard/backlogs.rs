@@ -342,8 +342,8 @@ fn sends_that_a_rate_limit_has_postponed_are_a_backlog() {
             }
         });
         sent.await.expect("sent");
-        app.pass(MINUTE).await;
-        assert_eq!(send_backlog(app.node(), "post"), Some((9, 0)));
+        app.pass(MINUTE + SECOND / 2).await;
+        assert_eq!(send_backlog(app.node(), "post"), Some((9, 60)));
     });
 }
 

@@ -113,6 +113,7 @@ fn golden() -> Vec<PathBuf> {
         "lost-jobs",
         "merged-segments",
         "overflowed-letters",
+        "overdue-job",
         "own-database",
         "own-database-options",
         "passes",

@@ -5,3 +5,4 @@ mod failed_attempts;
 mod partial_releases;
 mod streaks;
 mod supervision;
+mod waiting;
