@@ -178,7 +178,12 @@ fn with_options(mut command: Command, args: &Args, commit: &str) -> Command {
     if args.quick {
         command.arg("--quick");
     }
-    let chosen = [("--only", &args.only), ("--cases", &args.cases), ("--clients", &args.clients), ("--size", &args.size)];
+    let chosen = [
+        ("--only", &args.only),
+        ("--cases", &args.cases),
+        ("--clients", &args.clients),
+        ("--size", &args.size),
+    ];
     for (option, chosen) in chosen {
         command.args(chosen.iter().flat_map(|chosen| [option, chosen]));
     }
@@ -259,7 +264,14 @@ mod tests {
     }
 
     fn without_options(name: &str) -> Args {
-        Args { name: name.to_owned(), quick: false, only: None, cases: None, clients: None, size: None }
+        Args {
+            name: name.to_owned(),
+            quick: false,
+            only: None,
+            cases: None,
+            clients: None,
+            size: None,
+        }
     }
 
     fn features(command: &Command) -> Vec<&OsStr> {
