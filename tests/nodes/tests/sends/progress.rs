@@ -42,7 +42,7 @@ struct Book {}
 #[command(name = "export.upload")]
 struct Upload {}
 
-/// Its store takes one call a minute, and an upload makes two.
+/// Its store takes one call a minute.
 struct Uploads {
     host: Arc<VirtualHost>,
     store: Outside<std::io::Error>,
@@ -51,11 +51,9 @@ struct Uploads {
 #[service]
 impl Uploads {
     async fn upload(&self, _cmd: Upload) -> Answer<()> {
-        for part in 1..=2 {
-            self.store.call(|| async { Ok(()) }).await?;
-            Progress::report(part, 2);
-            self.host.sleep(SECOND).await;
-        }
+        Progress::report(1, 2);
+        self.host.sleep(SECOND).await;
+        self.store.call(|| async { Ok(()) }).await?;
         Ok(())
     }
 }
@@ -204,6 +202,9 @@ fn a_job_that_waits_behind_a_rate_limit_is_not_running() {
         });
         let node = builder.start().await.expect("it starts");
         let state = async || node.sends().state::<Upload>("upload").await.expect("read");
+        // The first upload takes the call of this minute.
+        order(&node, Order::Upload).await;
+        host.sleep(2 * SECOND).await;
         order(&node, Order::Upload).await;
         host.sleep(SECOND / 2).await;
         assert!(matches!(state().await, Some(SendState::Running { .. })));
