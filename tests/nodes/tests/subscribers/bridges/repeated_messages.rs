@@ -55,7 +55,7 @@ async fn deliver_twice(app: &TestApp) {
 }
 
 async fn retry_letter(app: &TestApp, inbox: &str) {
-    retry(app.node(), inbox, &wait_until_letters(app.node(), inbox, 1).await[0]).await;
+    retry(app.node(), &wait_until_letters(app.node(), inbox, 1).await[0]).await;
 }
 
 #[test]
