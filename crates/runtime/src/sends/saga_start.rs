@@ -77,7 +77,7 @@ pub(super) async fn begin_by_send(
         input: send.command.clone(),
         context: send.context.clone(),
         digest: (schemas.digest)(payload),
-        events_from: if is_occurrence { Some(journal.applied().get().0) } else { send.sent_at },
+        events_from: if is_occurrence { Some(journal.applied().get().0 + 1) } else { send.sent_at },
         cause: Some(send.cause_of_saga()),
         id_salt: commands.node.saga_id_salt.unwrap_or(0),
         id_shard: commands.node.shard_of_saga_ids().await?,
