@@ -105,7 +105,7 @@ async fn the_discard_of_a_paused_subscriber_says_that_it_waits() -> Result<(), B
     node.run("subscribers pause fetch")?;
     node.prints("letters discard --source fetch --count 1", "0 discarded, 1 waiting");
     assert_eq!(node.json("letters list --source fetch")["items"][0]["discarding"], true);
-    assert_eq!(node.json("letters --source fetch")["items"][0]["discarding"], 1);
+    assert_eq!(node.json("letters causes --source fetch")["items"][0]["discarding"], 1);
 
     node.run("subscribers resume fetch")?;
     node.lists("letters list --source fetch", 0).await;

@@ -57,11 +57,11 @@ async fn jobs_are_found_by_their_time_and_their_failures() -> Result<(), Box<dyn
 async fn a_part_of_a_name_is_no_all_clear() {
     let node = Served::start(Billing::default().builder()).await;
     node.fails("sends list --command pay", "no command `pay`, but bank.pay");
-    node.fails("letters --source pay", "`pay`, but bank.pay");
+    node.fails("letters causes --source pay", "`pay`, but bank.pay");
     node.fails("sagas groups --command order", "no saga `order`, but order.place");
     node.fails("sagas list --command order --text ann", "no saga `order`, but order.place");
     node.prints("sends list --command bank.pay", "no sends");
-    node.prints("letters --source bank.pay", "no dead letters");
+    node.prints("letters causes --source bank.pay", "no dead letters");
 }
 
 #[tokio::test(flavor = "multi_thread")]
