@@ -262,13 +262,14 @@ fn a_repair_of_a_dead_letter_holds_only_for_the_attempts_that_it_names() {
     });
 }
 
-/// Its calls hang, and fail after longer and longer times.
-struct Hanging(Arc<Partner>);
+/// Its calls hang, and fail after longer and longer times. It notes the customer of its latest call.
+struct Hanging(Arc<Partner>, Arc<parking_lot::Mutex<String>>);
 
 #[service]
 impl Hanging {
     #[subscriber(name = "mail", each = "cluster", from = "start")]
-    async fn mail(&self, _event: &OrderCreated) -> Result<(), Fault> {
+    async fn mail(&self, event: &OrderCreated) -> Result<(), Fault> {
+        self.1.lock().clone_from(&event.customer);
         let is_probe = self.0.begun.fetch_add(1, Relaxed) >= self.0.failures;
         self.0.host.sleep(if is_probe { 5 * ATTEMPT } else { ATTEMPT }).await;
         Err(Fault::internal("the mail server hangs"))
@@ -280,7 +281,8 @@ fn an_attempt_that_outlasts_its_outage_still_guards_its_dead_letter() {
     run(1, async |host| {
         let (partner, mut limits) = (Partner::new(&host, 3), catga::Limits::default());
         limits.delivery_attempts = 1;
-        let service = Hanging(partner.clone());
+        let latest = Arc::<parking_lot::Mutex<String>>::default();
+        let service = Hanging(partner.clone(), latest.clone());
         let builder = shop().limits(limits).service(|_| service);
         let site = Site::one(&host, builder, Routes::new("Shop")).await;
         for number in 0..3 {
@@ -290,7 +292,9 @@ fn an_attempt_that_outlasts_its_outage_still_guards_its_dead_letter() {
             host.sleep(Duration::from_millis(100)).await;
         }
         let before = letters(&site, &host).await;
-        let forced = site[0].delete(&format!("{}?force=true", path_of(&before[2]))).await;
+        // Which of the three is attempted first is a matter of chance.
+        let other = if *latest.lock() == "customer 2" { &before[1] } else { &before[2] };
+        let forced = site[0].delete(&format!("{}?force=true", path_of(other))).await;
         assert_eq!(forced.status, 202);
         host.sleep(2 * ATTEMPT).await;
         let left = letters(&site, &host).await;
