@@ -3,6 +3,7 @@ import type { Schemas } from '../src/lib/view';
 import { flow, until } from './harness';
 
 const LETTERS = '/cluster/letters';
+const PAUSE = '/cluster/pauses/subscriber/confirmations';
 
 flow(
   'a group of dead letters is retried and discarded, and a lost answer repeats nothing',
@@ -28,9 +29,19 @@ flow(
       async () => (await letters()).filter((it, at) => it.at !== before[at]?.at).length === 2,
     );
 
+    // The mailbox is still closed. The page may have read the letters before their last failure.
+    await page.reload();
+    await page.getByRole('button', { name: 'could not process' }).click();
+    await page.getByRole('button', { name: 'Retry', exact: true }).first().click();
+    await dialog.getByRole('button', { name: 'Retry' }).click();
+    await dialog.getByText('The retry has failed, and it is a dead letter again.').waitFor();
+    await dialog.getByText('no such mailbox').waitFor();
+    const refreshed = page.waitForResponse(`**${LETTERS}?*`);
+    await page.keyboard.press('Escape');
+    await (await refreshed).finished();
+
     let lost = 0;
     await page.route('**/retry?*', (route) => (lost++, route.abort()));
-    await page.getByRole('button', { name: 'could not process' }).click();
     await page.getByRole('button', { name: 'Retry', exact: true }).first().click();
     await dialog.getByRole('button', { name: 'Retry' }).click();
     await dialog.getByText('The outcome is unknown.').waitFor();
@@ -50,6 +61,7 @@ flow(
     await page.keyboard.press('Escape');
     await (await reread).finished();
 
+    await cluster.ask('POST', PAUSE);
     // That may have been an earlier poll, and a dialog keeps the attempts that it was opened with.
     await until(async () => {
       await page.getByRole('button', { name: 'Discard all 2' }).click();
@@ -64,6 +76,10 @@ flow(
     assert.ok(await dialog.getByRole('button', { name: 'Discard all 2' }).isDisabled());
     await dialog.getByRole('textbox').fill('2');
     await page.keyboard.press('Enter');
+    await dialog.getByText('All 2 changes are recorded.').waitFor();
+    await page.keyboard.press('Escape');
+    await page.getByText('2 discards wait').waitFor();
+    await cluster.ask('DELETE', PAUSE);
     await until(async () => (await letters()).length === 0);
     assert.equal(lost, 1);
     await page.close();
@@ -114,7 +130,7 @@ flow('dead sends are shown while the other dead letters cannot be read', async (
 });
 
 flow('dead sends are read again at an equal count, and a running one stays', async ({ open }) => {
-  const page = await open('#/deliveries');
+  const page = await open('#/deliveries', { failures: true });
   const send = { name: 'a%2Fb', command: 'pay', due: null, attempts: 1, version: 7 };
   const errors = ['no account'];
   await page.route('**/cluster/nodes*', async (route) => {

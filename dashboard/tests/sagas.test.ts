@@ -209,3 +209,17 @@ flow('a viewer sees counts and codes, but no key', async ({ open, cluster }) => 
   await page.getByText('refund.stopped').waitFor();
   assert.doesNotMatch(await page.locator('body').innerText(), /o-10\d\d|example\.com|Retry/);
 });
+
+flow('a value finds an ended saga, and a part of a name gives no all-clear', async ({ open }) => {
+  const page = await open('#/sagas', { failures: true });
+  await page.getByLabel('Key, caller or value').fill('1002');
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'o-1002', exact: true }).waitFor();
+  assert.equal(await page.getByRole('link', { name: 'o-1001', exact: true }).count(), 0);
+
+  await page.getByLabel('Command', { exact: true }).fill('basket');
+  await page.keyboard.press('Enter');
+  const problems = page.locator('section').filter({ hasText: 'Problems of basket' });
+  await problems.getByRole('status').getByText('order.place-basket').waitFor();
+  await page.close();
+});

@@ -113,11 +113,19 @@ export function ago(at: Moment, now = nodeTime()): string {
       [HOUR, 'hour'],
       [MINUTE, 'minute'],
     ] as const;
+    // A unit begins at two, since "1 hour" would stand for anything up to twice as long.
     const [size, name] =
-      units.find(([size]) => Math.abs(ms) >= size) ?? ([SECOND, 'second'] as const);
+      units.find(([size]) => Math.abs(ms) >= 2 * size) ?? ([SECOND, 'second'] as const);
     const relative = formatter(Intl.RelativeTimeFormat, { style: 'long' } as const);
-    return relative.format(Math.trunc(ms / size) || -0, name);
+    return relative.format(Math.sign(ms) * Math.round(Math.abs(ms) / size) || -0, name);
   });
+}
+
+/** A time as a field of the type `datetime-local` has it, in the zone of the browser. */
+export function local(at: Moment): string {
+  const date = new Date(at ?? NaN);
+  if (Number.isNaN(date.getTime())) return '';
+  return new Date(date.getTime() - date.getTimezoneOffset() * MINUTE).toISOString().slice(0, 16);
 }
 
 export function list(items: readonly string[]): string {

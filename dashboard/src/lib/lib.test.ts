@@ -85,6 +85,13 @@ test('a missing value is no zero', () => {
   ]);
 });
 
+test('a time that is near two hours does not read as one', () => {
+  assert.deepEqual(
+    [118, 170, -170].map((minutes) => format.ago(minutes * 60_000, 0)),
+    ['in 118 minutes', 'in 3 hours', '3 hours ago'],
+  );
+});
+
 test('a parameter is never read as markup or as another parameter', () => {
   const subscriber = '*a* `{count}`\n';
   assert.deepEqual(parts('deliveries.group', { subscriber, count: 1 })[0], {

@@ -426,6 +426,11 @@ export interface components {
              * @description The sends that are dead letters.
              */
             deadSends: number;
+            /**
+             * Format: int64
+             * @description Those of them that keep failing.
+             */
+            failingSends?: number;
             /** @description The open sagas. */
             sagas: components["schemas"]["CatgaOpenSagas"][];
             /**
@@ -471,9 +476,11 @@ export interface components {
             attempts: number;
             /** @description The error without numbers, ids and quoted parts. A viewer does not get it. */
             cause?: string | null;
+            /** @description True if its discard is recorded, and waits. */
+            discarding: boolean;
             /** @description The last error. A viewer does not get it. */
             error?: string | null;
-            /** @description True if a retry would wait, since its source is paused or this node holds its jobs. */
+            /** @description True if a retry or the discard of an event would wait, since its source is paused or this node holds its jobs. */
             held: boolean;
             /** @description Its id. A viewer does not get that of a send. */
             id?: string | null;
@@ -502,19 +509,33 @@ export interface components {
         };
         /** @description The dead letters of one source that have the same cause. */
         CatgaLetterGroup: {
-            /** @description Their cause; null for all further causes of the source, after 1,000 groups. */
+            /** @description Their cause; null for all further causes of the source, after 1,000 groups, and for a viewer. */
             cause?: string | null;
             /**
              * Format: int64
              * @description Their number.
              */
             count: number;
+            /**
+             * Format: int64
+             * @description The number of them whose discard is recorded, and waits.
+             */
+            discarding: number;
+            /** @description The error of the one that has failed last. A viewer does not get it. */
+            error?: string | null;
             /** @description The earliest of their last attempts. */
             first?: string | null;
+            /** @description True if their source is paused, or this node holds its jobs. */
+            held: boolean;
             /** @description Their kind. */
             kind: string;
             /** @description The latest of their last attempts. */
             last?: string | null;
+            /**
+             * Format: int64
+             * @description The number of them that are being retried.
+             */
+            retrying: number;
             /** @description The name of their subscriber, bridge, table or command. */
             source: string;
             /**
@@ -812,7 +833,7 @@ export interface components {
             behind: number;
             /**
              * Format: int64
-             * @description The dead letters of a subscriber or a bridge.
+             * @description The dead letters of a subscriber, a bridge or a table.
              */
             deadLetters: number;
             /** @description True if it is paused or quarantined. */
@@ -1098,8 +1119,10 @@ export interface components {
             name?: string;
             /** @description The command; not in a list. */
             payload?: unknown;
+            progress?: components["schemas"]["CatgaSendProgress"] | null;
             /** @description True if an attempt may be running. A viewer does not get it. */
             running?: boolean;
+            schedule?: components["schemas"]["CatgaSendSchedule"] | null;
             /**
              * Format: int64
              * @description Changes when it is replaced, becomes a dead letter, or is retried as one. A viewer does not get it.
@@ -1120,6 +1143,22 @@ export interface components {
              * @description Their number.
              */
             count: number;
+        };
+        /** @description How far a send is. */
+        CatgaSendProgress: {
+            /** Format: int64 */
+            done: number;
+            /** Format: int64 */
+            total: number;
+        };
+        /** @description The rule and the next occurrence of a send that recurs. To discard the send ends its schedule. */
+        CatgaSendSchedule: {
+            /** @description Which missed occurrences run: `all`, `one` or `none`. */
+            missed: string;
+            /** @description The time of the first occurrence that has not ended. */
+            occurrence: string;
+            /** @description Its calendar in words. */
+            rule: string;
         };
         /** @description A page of the sends that have not run. */
         CatgaSends: {

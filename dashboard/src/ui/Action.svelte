@@ -34,6 +34,10 @@
     disabled?: boolean;
     /** Called when the dialog closes after a run. */
     ondone?: () => unknown;
+    /** Called however the dialog closes. */
+    onclose?: () => void;
+    /** What follows a single change that was recorded. It gets what closes the dialog, which otherwise closes at once. */
+    sequel?: Snippet<[() => void]>;
     children?: Snippet;
   }
 
@@ -50,6 +54,8 @@
     danger,
     disabled,
     ondone,
+    onclose,
+    sequel,
     children,
   }: Props = $props();
   let open = $state(false);
@@ -61,6 +67,9 @@
   const isConfirmed = $derived(
     (!errors || Array.isArray(listed)) &&
       (typed === undefined || answer.replace(/[\s,.]/g, '') === String(typed)),
+  );
+  const isOneDone = $derived(
+    shown?.isRunning === false && shown.progress.total === 1 && shown.progress.done === 1,
   );
   let isMounted = true;
 
@@ -97,12 +106,13 @@
     await own.start(jobs);
     if (!isMounted) return;
     if (shown !== own) ondone?.();
-    else if (own.progress.total === 1 && own.progress.done === 1) close();
+    else if (isOneDone && !sequel) close();
   }
 
   function close() {
     const hasEnded = shown?.isRunning === false;
     [open, answer, shown] = [false, '', undefined];
+    onclose?.();
     if (hasEnded) ondone?.();
   }
 </script>
@@ -120,7 +130,9 @@
         <p class="dim small">{t(jobs ? 'ui.sameInTerminal' : 'ui.onlyInTerminal')}</p>
         <CommandLine {args} {operands} />
       </div>{/if}
-    {#if shown}
+    {#if isOneDone && sequel}
+      {@render sequel(close)}
+    {:else if shown}
       <Outcome progress={shown.progress} running={shown.isRunning} />
     {:else if jobs && typed !== undefined}
       <label class="row">

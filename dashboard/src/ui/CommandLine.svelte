@@ -1,6 +1,6 @@
 <!-- @component A command of the program, quoted for the shell. -->
 <script lang="ts">
-  import { commandLine, session } from '../lib';
+  import { commandLine, session, t } from '../lib';
   import { base } from '../lib/client';
   import { addressed, ownEndpoint } from '../lib/quote';
   import Copy from './Copy.svelte';
@@ -14,16 +14,24 @@
     program?: boolean;
   }
 
-  let { args, operands, program = true }: Props = $props();
+  /** The most operands that are shown. The copy has all. */
+  const SHOWN = 5;
+
+  let { args, operands = [], program = true }: Props = $props();
   // A node in the router of its program does not know its address.
   const endpoint = $derived(
     ownEndpoint(session.who, location.hostname) ?? base().href.replace(/\/$/, ''),
   );
   const words = $derived(program ? [session.program, ...addressed(args, endpoint)] : args);
   const line = $derived(commandLine(words, operands));
+  const hidden = $derived(Math.max(0, operands.length - SHOWN));
+  const shown = $derived(hidden ? `${commandLine(words, operands.slice(0, SHOWN))} …` : line);
 </script>
 
-<div class="well row"><code>{line}</code><Copy text={line} /></div>
+<div class="well row">
+  <code>{shown}</code><Copy text={line} />
+</div>
+{#if hidden}<p class="dim small">{t('ui.moreOperands', { count: hidden })}</p>{/if}
 
 <style>
   div {

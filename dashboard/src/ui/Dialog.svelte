@@ -55,6 +55,10 @@
     text-align: left;
     white-space: normal;
   }
+  dialog[open] {
+    display: flex;
+    flex-direction: column;
+  }
   .wide {
     width: 860px;
   }
@@ -66,7 +70,10 @@
     font-size: 15px;
     overflow-wrap: anywhere;
   }
+  /* Only the middle scrolls, so the question and the buttons stay in sight. */
   .stack {
+    min-height: 0;
+    overflow-y: auto;
     gap: 12px;
     padding: 10px 20px 20px;
   }

@@ -1,15 +1,17 @@
 <script lang="ts">
-  import { cluster, format, get, poll, session, t, type Schemas } from '../../lib';
+  import { cluster, format, get, href, poll, session, t, type Schemas } from '../../lib';
   import { Card, Loaded, Notice, Page, Problem, Text } from '../../ui';
+  import { troubles } from '../overview/problems';
+  import Sentence from '../overview/Sentence.svelte';
   import Applications from './Applications.svelte';
+  import FailingSends from './FailingSends.svelte';
   import { groupsOf } from './groups';
   import Leases from './Leases.svelte';
   import LetterGroup from './LetterGroup.svelte';
   import { followEvents, followSends } from './letters.svelte';
   import type { PauseList } from './pauses';
-  import { failuresOf, importsOf, jobsOf, readersOf, troubleOf } from './reports';
+  import { failuresOf, importsOf, jobsOf, otherFindings, readersOf, troubleOf } from './reports';
   import Schedules from './Schedules.svelte';
-  import SendDialog from './SendDialog.svelte';
   import Sends from './Sends.svelte';
   import Subscribers from './Subscribers.svelte';
   import WorkAction from './WorkAction.svelte';
@@ -25,10 +27,20 @@
   const events = followEvents();
   const sends = followSends();
   const eventGroups = $derived(groupsOf(events.data ?? []));
-  const sendGroups = $derived(groupsOf(sends.data?.items ?? []));
   const listed = $derived((events.data?.length ?? 0) + (deadSends ?? 0));
   const trouble = $derived(troubleOf(cluster.data));
   const failures = $derived(failuresOf(cluster.data));
+  const findings = $derived(otherFindings(cluster.data));
+  const areSendsFailing = $derived(findings.some((it) => it.code === 'sends-failing'));
+  // The overview links to this screen for each of them.
+  const others = $derived(
+    cluster.data
+      ? troubles({ ...cluster.data, findings }).filter((it) =>
+          it.href.startsWith(href(['deliveries'])),
+        )
+      : [],
+  );
+  let failingSends = $state<{ refresh: () => Promise<void> }>();
   const headline = $derived.by(() => {
     if (!cluster.data) return t('deliveries.title');
     const count = Math.max(listed, trouble.letters);
@@ -38,6 +50,7 @@
     if (down) return t('deliveries.headline.down', { count: down });
     const failing = new Set(failures.map((it) => it.name)).size;
     if (failing) return t('deliveries.headline.failing', { count: failing });
+    if (others[0]) return others[0].title;
     if (pauses.data?.items.length) return t('deliveries.headline.pauses');
     return t(
       silent.length || deadSends === undefined
@@ -81,6 +94,13 @@
         />{/snippet}
     </Notice>
   {/each}
+  {#each others as { id, tone, title, detail } (id)}
+    <Notice {tone}>
+      <b>{title}</b>
+      <div class="dim"><Sentence text={detail} max={400} /></div>
+    </Notice>
+  {/each}
+  {#if areSendsFailing}<FailingSends {pauses} bind:this={failingSends} />{/if}
   {#if listed || events.problem}
     <Card title={t('deliveries.letters')}>
       {#snippet aside()}{t(
@@ -91,27 +111,15 @@
           <LetterGroup {group} ondone={events.refresh} />
         {/each}
       </Loaded>
-      {#each sendGroups as group (group.key)}
+      {#each sends.data ?? [] as group (group.key)}
         <LetterGroup {group} ondone={sends.refresh} />
       {/each}
       {#if sends.problem}<Problem problem={sends.problem} />{/if}
-      {#if sends.data?.isFull && (deadSends ?? 0) > sends.data.items.length}
-        <p class="dim small more">
-          {t('deliveries.firstOf', { shown: sends.data.items.length, count: deadSends })}
-        </p>
-      {/if}
     </Card>
   {/if}
   <Subscribers {subscribers} {readers} {failures} {pauses} />
   <Applications />
-  <Sends {pauses} />
+  <Sends {pauses} onchange={() => Promise.all([sends.refresh(), failingSends?.refresh()])} />
   <Schedules {pauses} />
   {#if session.may('reader')}<Leases />{/if}
-  {#if session.may('reader')}<SendDialog />{/if}
 </Page>
-
-<style>
-  .more {
-    padding: 8px 14px;
-  }
-</style>

@@ -4,13 +4,23 @@
   import { Button } from '../../ui';
 
   let { name, next }: { name: string; next: string | null | undefined } = $props();
+  /** The node lists only forwards, so this remembers from where each page was reached. */
+  let turns = $state.raw<{ from: string | undefined; to: string }[]>([]);
+  const here = $derived(route.query[name]);
+  const arrival = $derived(turns.findLast((turn) => turn.to === here));
+
+  function turn(to: string) {
+    turns = [...turns, { from: here, to }];
+    setQuery({ [name]: to });
+  }
 </script>
 
-{#if route.query[name]}<Button onclick={() => setQuery({ [name]: null })}>
+{#if here}<Button onclick={() => setQuery({ [name]: null })}>
     {t('deliveries.firstPage')}
   </Button>{/if}
-{#if next}<Button
-    icon="next"
-    label={t('deliveries.nextPage')}
-    onclick={() => setQuery({ [name]: next })}
+{#if arrival}<Button
+    icon="back"
+    label={t('deliveries.previousPage')}
+    onclick={() => setQuery({ [name]: arrival.from ?? null })}
   />{/if}
+{#if next}<Button icon="next" label={t('deliveries.nextPage')} onclick={() => turn(next)} />{/if}

@@ -28,11 +28,12 @@
                 <th><Text value={name} /></th>
                 <td><Text mono value={cron} /></td>
                 <td class="num">{format.time(last)}</td>
-                <td class="num" title={format.time(next)}>
+                <td class="num">
                   {#if isPaused(pauses, 'schedule', name)}<Badge tone="warn">
                       {t('deliveries.state.paused-by-operator')}
                     </Badge>{:else if next}
-                    {format.ago(next, clock.now)}
+                    <span class="dim small">{format.ago(next, clock.now)} ·</span>
+                    {format.time(next)}
                   {:else}
                     <Badge tone="warn">{t('deliveries.notInBuild')}</Badge>
                     <Action

@@ -2,9 +2,17 @@
   import { t, type Schemas } from '../../lib';
   import { repair } from '../../lib/repair';
   import { Action } from '../../ui';
+  import RetryOutcome from './RetryOutcome.svelte';
 
-  let { send, ondone }: { send: Schemas['CatgaSend']; ondone: () => void } = $props();
-  const { name, command, version, running, attempts, lastError } = $derived(send);
+  interface Props {
+    send: Schemas['CatgaSend'];
+    /** True if its command is paused. */
+    held: boolean;
+    ondone: () => void;
+  }
+
+  let { send, held, ondone }: Props = $props();
+  const { name, command, version, running, attempts, lastError, schedule } = $derived(send);
   // With its version, a request cannot change another send that has taken the name.
   const seen = $derived({ name, version });
   const operands = $derived(name === undefined ? [] : [name]);
@@ -15,7 +23,7 @@
 
 <Action
   label={t('deliveries.discard', one)}
-  title={t('deliveries.discardSend', { command })}
+  title={t(schedule ? 'deliveries.discardSchedule' : 'deliveries.discardSend', { command })}
   args={running ? args('discard', '--force') : args('discard')}
   {operands}
   jobs={running ? undefined : () => [() => repair('DELETE', '/cluster/sends/-', seen)]}
@@ -25,6 +33,7 @@
   {ondone}
 >
   {t(running ? 'deliveries.discardRunning' : 'deliveries.discardSends.effect', one)}
+  {#if schedule}<b>{t('deliveries.discardSchedule.effect')}</b>{/if}
 </Action>
 {#if !running && attempts}
   <Action
@@ -37,5 +46,8 @@
     {ondone}
   >
     {t('deliveries.retrySends.effect', one)}
+    {#snippet sequel(close)}
+      <RetryOutcome subject={{ name: name ?? '', version, held }} onended={close} />
+    {/snippet}
   </Action>
 {/if}

@@ -12,10 +12,11 @@
     /** That of a send, so that the request runs no other one. */
     version?: number;
     ondone: () => unknown;
+    onclose?: () => void;
     children?: Snippet;
   }
 
-  let { verb, kind, name, version, ondone, children }: Props = $props();
+  let { verb, kind, name, version, ondone, onclose, children }: Props = $props();
   let reason = $state('');
   const request = () =>
     verb === 'run'
@@ -34,9 +35,10 @@
   operands={[name]}
   jobs={() => [request]}
   primary={verb === 'resume'}
-  ondone={() => {
+  {ondone}
+  onclose={() => {
     reason = '';
-    return ondone();
+    onclose?.();
   }}
 >
   <div class="stack">

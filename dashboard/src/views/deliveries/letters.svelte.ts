@@ -1,8 +1,9 @@
 /** Follows the dead letters of all kinds. Sends are asked for less often, since the node reads all sends to find them. */
 import { untrack } from 'svelte';
-import { cluster, get, load, poll, type Resource, type Schemas } from '../../lib';
-import type { Letter } from './groups';
+import { cluster, get, poll, type Resource, type Schemas } from '../../lib';
+import { countedGroups, groupsOf, isMember, type Group, type Letter } from './groups';
 import { jobsOf } from './reports';
+import { followScan } from './scan.svelte';
 
 const PAGE = 1000;
 
@@ -23,23 +24,32 @@ export function followEvents(): Resource<Letter[]> {
   });
 }
 
-/** The first page of dead sends, and whether it is full. */
-export function followSends(): Resource<{ items: Letter[]; isFull: boolean }> {
-  const jobs = () => jobsOf(cluster.data);
-  let asked = { count: untrack(jobs)?.deadSends, at: Date.now() };
-  const sends = load(async () => {
-    const { items } = asked.count ? await page('send') : { items: [] };
-    return { items, isFull: items.length === PAGE };
-  });
-  // A send may be retried and die again between two counts. So with an equal count the page asks again too, after a
-  // millisecond for each send that the node must read.
-  $effect(() => {
-    const count = jobs()?.deadSends;
-    const pause = 1000 + (count ?? 0) + (jobs()?.waitingSends ?? 0);
-    const isOld = Date.now() - asked.at > pause && !untrack(() => sends.loading);
-    if (count === asked.count && !isOld) return;
-    asked = { count, at: Date.now() };
-    void sends.refresh();
-  });
-  return sends;
+/** Reads the members of a counted group, or the first `most` of them. */
+export async function membersOf(group: Group, most = group.count): Promise<Letter[]> {
+  const { kind, source, cause } = group;
+  const members: Letter[] = [];
+  let from: string | undefined;
+  do {
+    const query = { kind, source, wholeCause: cause, from, limit: PAGE };
+    const { items, next } = await get<Schemas['CatgaLetters']>('/cluster/letters', query);
+    members.push(...items.filter((letter) => isMember(group, letter)));
+    from = next ?? undefined;
+  } while (from && members.length < most);
+  return members.slice(0, most);
+}
+
+/** The groups of dead sends. The node counts them, if they are more than a page. */
+export function followSends(): Resource<Group[]> {
+  const count = () => jobsOf(cluster.data)?.deadSends;
+  return followScan(async () => {
+    const known = untrack(count) ?? 0;
+    if (known < PAGE) {
+      const { items } = known ? await page('send') : { items: [] };
+      if (items.length < PAGE) return groupsOf(items);
+    }
+    const counted = await get<Schemas['CatgaLetterGroups']>('/cluster/letters/causes', {
+      kind: 'send',
+    });
+    return countedGroups(counted.items);
+  }, count);
 }

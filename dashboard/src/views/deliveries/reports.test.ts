@@ -22,3 +22,9 @@ test('the reports of the members are joined by name', () => {
   assert.deepEqual(troubleOf(cluster), { letters: 7, paused: 1 });
   assert.deepEqual(importsOf(cluster), [{ name: 'billing', downOn: ['b'] }]);
 });
+
+test('the dead letters of a table count once, although each member has a copy', () => {
+  const report = { readers: [{ name: 'sales', kind: 'table', deadLetters: 2, isStopped: true }] };
+  const nodes = ['a', 'b'].map((name) => ({ name, report }));
+  assert.deepEqual(troubleOf({ nodes } as Schemas['CatgaNodes']), { letters: 2, paused: 0 });
+});

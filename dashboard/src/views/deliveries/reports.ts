@@ -52,21 +52,29 @@ export function jobsOf(cluster: Nodes | undefined): Schemas['CatgaJobs'] | undef
 
 /** The findings about subscribers and bridges that fail or hang, with their names. */
 export function failuresOf(cluster: Nodes | undefined): Failure[] {
-  return (cluster?.findings ?? []).flatMap((finding) => {
-    const { subscriber, kind = '', name } = finding.parameters;
-    if (/^(delivery-failing|cursor-unwritten)$/.test(finding.code))
-      return { ...finding, name: subscriber };
-    return /^work-(failing|stalled)$/.test(finding.code) && /^(subscriber|inbox|outbox)$/.test(kind)
-      ? { ...finding, name }
-      : [];
-  });
+  return (cluster?.findings ?? []).flatMap((finding) => failureOf(finding) ?? []);
+}
+
+function failureOf(finding: Schemas['CatgaFinding']): Failure | undefined {
+  const { subscriber, kind = '', name } = finding.parameters;
+  if (/^(delivery-failing|cursor-unwritten)$/.test(finding.code))
+    return { ...finding, name: subscriber };
+  return /^work-(failing|stalled)$/.test(finding.code) && /^(subscriber|inbox|outbox)$/.test(kind)
+    ? { ...finding, name }
+    : undefined;
+}
+
+/** The findings but those that the screen shows as dead letters, pauses or failing subscribers. */
+export function otherFindings(cluster: Nodes | undefined): Schemas['CatgaFinding'][] {
+  const shown = /^((table-)?dead-letters|sends-dead|(work|subscriber)-paused)$/;
+  return (cluster?.findings ?? []).filter((it) => !shown.test(it.code) && !failureOf(it));
 }
 
 export function troubleOf(cluster: Nodes | undefined): { letters: number; paused: number } {
   const readers = readersOf(cluster);
   return {
     letters: readers.reduce((sum, it) => sum + it.deadLetters, jobsOf(cluster)?.deadSends ?? 0),
-    paused: readers.filter((it) => it.pausedOn.length).length,
+    paused: readers.filter((it) => it.kind !== 'table' && it.pausedOn.length).length,
   };
 }
 

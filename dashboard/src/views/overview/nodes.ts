@@ -45,16 +45,6 @@ export function isPaused(nodes: Nodes, { kind, name }: Reader): boolean {
   );
 }
 
-/** The numbers beside Sagas and Deliveries in the navigation; undefined if they are not known. */
-export function navigationCounts(nodes: Nodes): { sagas?: number; deliveries?: number } {
-  const letters = readers(nodes).reduce((sum, it) => sum + it.deadLetters, 0);
-  const sends = jobs(nodes)?.deadSends;
-  return {
-    sagas: sagaCount(nodes, 'stuck', 'paused'),
-    deliveries: sends === undefined && !letters ? undefined : letters + (sends ?? 0),
-  };
-}
-
 /** The effects that another member has applied, and this one has not. */
 export function behind(nodes: Nodes, { report }: Member): number | undefined {
   return report ? Math.max(...reports(nodes).map((it) => it.offset)) - report.offset : undefined;

@@ -111,8 +111,12 @@ function countsOf(nodes: Nodes, { code, parameters }: Finding): Params {
   const reader = readers(nodes).find(
     ({ name, deadLetters }) => name === parameters.subscriber && deadLetters,
   );
-  const count =
-    code === 'dead-letters' ? reader?.deadLetters : code === 'sends-dead' && jobs(nodes)?.deadSends;
+  const counts: Record<string, number | undefined> = {
+    'dead-letters': reader?.deadLetters,
+    'sends-dead': jobs(nodes)?.deadSends,
+    'sends-failing': jobs(nodes)?.failingSends,
+  };
+  const count = counts[code];
   return count ? { count } : {};
 }
 

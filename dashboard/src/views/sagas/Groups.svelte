@@ -15,7 +15,7 @@
   /** The number of groups that are shown at first. */
   const FIRST = 5;
   let showsAll = $state(false);
-  const isNarrowed = $derived(['key', 'since', 'until'].some((name) => route.query[name]));
+  const isNarrowed = $derived(['key', 'text', 'since', 'until'].some((name) => route.query[name]));
 </script>
 
 <ul>

@@ -14,6 +14,10 @@
     }),
   );
   const commands = $derived([...new Set(found.data?.counts.map((it) => it.command))]);
+  const catalog = load(() => get<Schemas['CatgaCatalog']>('/cluster/catalog'));
+  const declared = $derived(
+    catalog.data?.messages.flatMap((it) => (it.handler === 'saga' ? it.name : [])) ?? [],
+  );
   const mayRead = $derived(session.may('reader'));
   let search = $state<{ refresh: () => Promise<void> }>();
 
@@ -78,7 +82,11 @@
       </Table>
     </Card>
   {/if}
-  {#if mayRead}<Search {commands} counted={found.data} bind:this={search} />{:else}<p class="dim">
+  {#if mayRead}<Search
+      commands={[...new Set([...commands, ...declared])]}
+      counted={found.data}
+      bind:this={search}
+    />{:else}<p class="dim">
       {t('sagas.forReaders')}
     </p>{/if}
 </Page>

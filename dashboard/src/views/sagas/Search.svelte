@@ -1,4 +1,4 @@
-<!-- @component Finds sagas by state, command, the beginning of their key, outcome, time or group. -->
+<!-- @component Finds sagas by state, command, the beginning of their key, a value, outcome, time or group. -->
 <script lang="ts">
   import { format, get, href, load, route, setQuery, t, visible, type Schemas } from '../../lib';
   import { Button, Card, Choice, CommandLine, Empty, Loaded, Table, Text } from '../../ui';
@@ -23,6 +23,7 @@
     state: route.query.state,
     command: route.query.command,
     key: route.query.key,
+    text: route.query.text,
     cause: route.query.cause,
     outcome: route.query.outcome,
     since: route.query.since,
@@ -43,8 +44,9 @@
   const id = $props.id();
   let command = $derived(route.query.command ?? '');
   let key = $derived(route.query.key ?? '');
-  let since = $derived(local(route.query.since));
-  let until = $derived(local(route.query.until));
+  let text = $derived(route.query.text ?? '');
+  let since = $derived(format.local(route.query.since));
+  let until = $derived(format.local(route.query.until));
 
   export const refresh = found.refresh;
 
@@ -55,20 +57,12 @@
       (it) => (!state || it.state === state) && (!filter.command || it.command === filter.command),
     );
     const count =
-      filter.key || filter.cause || filter.since || filter.until
+      filter.key || filter.text || filter.cause || filter.since || filter.until
         ? 0
         : own?.reduce((sum, it) => sum + it.count, 0);
     return count
       ? t(counted?.complete ? 'sagas.counted' : 'sagas.counted.atLeast', { name, count })
       : name;
-  }
-
-  /** A time as a field has it, in the zone of the browser. */
-  function local(time = ''): string {
-    const at = new Date(time);
-    return at.getTime()
-      ? new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16)
-      : '';
   }
 
   function search(state: string | undefined, outcome = filter.outcome) {
@@ -80,12 +74,19 @@
       command: command.trim() || undefined,
       // A pasted key may end with a blank, and a shorter beginning finds no less.
       key: key.trimEnd() || undefined,
+      text: text.trim() || undefined,
       cause: undefined,
       from: undefined,
     };
     if (Object.entries(wanted).every(([name, value]) => route.query[name] === value))
       void found.refresh();
     else setQuery(wanted);
+  }
+
+  /** Whoever looks for a value does not know whether its saga has ended. */
+  function submit() {
+    const isNewValue = text.trim() && !filter.text;
+    search(filter.state ?? (isNewValue ? 'all' : undefined));
   }
 </script>
 
@@ -94,7 +95,7 @@
     class="row wrap"
     role="search"
     aria-label={t('sagas.search')}
-    onsubmit={(event) => (event.preventDefault(), search(filter.state))}
+    onsubmit={(event) => (event.preventDefault(), submit())}
   >
     <Choice
       label={t('sagas.state')}
@@ -121,6 +122,12 @@
         placeholder={t('sagas.keyPrefix')}
         spellcheck="false"
         bind:value={key}
+      />
+      <input
+        aria-label={t('sagas.value')}
+        placeholder={t('sagas.value')}
+        spellcheck="false"
+        bind:value={text}
       />
       <select
         aria-label={t('sagas.answer')}

@@ -1,5 +1,5 @@
 import { cluster, type View } from '../../lib';
-import { navigationCounts } from '../overview/nodes';
+import { sagaCount } from '../overview/nodes';
 import Sagas from './Sagas.svelte';
 
 export default {
@@ -7,7 +7,7 @@ export default {
   icon: 'saga',
   component: Sagas,
   count() {
-    const value = cluster.data && navigationCounts(cluster.data).sagas;
+    const value = cluster.data && sagaCount(cluster.data, 'stuck', 'paused');
     return value ? { value, tone: 'bad' } : undefined;
   },
 } satisfies View;
