@@ -257,6 +257,40 @@ fn a_job_whose_reply_cannot_be_encoded_has_succeeded() {
     });
 }
 
+/// Sets its own schedule again, and then fails.
+#[derive(Command, Serialize, Deserialize)]
+#[command(name = "invoice.renew", reply = String, error = Refused)]
+struct Renew {}
+
+struct Renewals(Arc<MailServer>, catga::NodeHandle);
+
+#[service]
+impl Renewals {
+    async fn renew(&self, _cmd: Renew) -> Answer<String, Refused> {
+        self.1.get()?.send(Transact {}).await.map_err(Failure::into_fault)?;
+        self.0.call(1).await
+    }
+}
+
+#[test]
+fn a_failure_counts_although_its_attempt_has_changed_the_schedule() {
+    run(1, async |host| {
+        host.set_wall("2027-01-01T10:59:00Z".parse::<Timestamp>().expect("a time"));
+        let server = MailServer::down(&host);
+        let called = server.clone();
+        let builder = builder(&server).service(move |wiring| Renewals(called, wiring.node_handle()));
+        let node = builder.start().await.expect("it starts");
+        let scheduled = server.transact(&node, |tx| {
+            let hourly = Calendar::cron("0 * * * *", "UTC");
+            tx.schedule("renew", hourly, Renew {}).retry(THREE_TIMES).or_else(MarkFailed(1));
+        });
+        scheduled.await.expect("scheduled");
+        host.sleep(2 * MINUTE).await;
+        assert_eq!(server.attempts(1), [(1, 0), (2, 2), (3, 4)]);
+        assert_eq!(marks(&node).await, ["1: failed"]);
+    });
+}
+
 const NO_SAGA: Function = function!(|_, _, _| office::REFUSED);
 
 #[test]

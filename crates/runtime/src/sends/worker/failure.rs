@@ -1,7 +1,7 @@
 //! Records that an attempt at a send has failed. After the last attempt or a permanent error, the send is
 //! [given up](super::giving_up).
 
-use catga_core::Fault;
+use catga_core::{Fault, FaultCode};
 
 use super::due_send::DueSend;
 use super::report::AttemptReport;
@@ -9,7 +9,9 @@ use crate::Pausable;
 use crate::base::job_error::JobError;
 use crate::retry::{Next, Policy, WorkClass};
 use crate::scheduler::refusals;
+use crate::sends::recurring;
 use crate::sends::schedules::Occurrence;
+use crate::sends::stored::StoredSend;
 
 impl DueSend<'_> {
     /// Records that the attempt has failed with `error`. `occurrence` is set if a schedule has made the send.
@@ -18,6 +20,9 @@ impl DueSend<'_> {
         error: &JobError,
         occurrence: Option<Occurrence<'_>>,
     ) -> Result<(), Fault> {
+        if self.send.record.schedule.is_some() {
+            Box::pin(self.adopt_changed_schedule(error)).await?;
+        }
         let commands = &self.scheduler.commands;
         let context = self.context.clone();
         let report = AttemptReport::new(self.sends, self.name, &self.send.record, &context);
@@ -42,6 +47,28 @@ impl DueSend<'_> {
         let is_recorded = commands.committer.commit_writes(writes, &context).await?.is_some();
         if !matches!(next, Next::Postponed(_)) {
             report.failed(&failures, &error.to_string(), is_recorded);
+        }
+        Ok(())
+    }
+
+    /// Goes on with the current record if `tx.schedule` has rewritten this occurrence during the attempt. Otherwise the
+    /// failure would not count, and the occurrence would run again at once.
+    async fn adopt_changed_schedule(&mut self, error: &JobError) -> Result<(), Fault> {
+        let scheduler = self.scheduler;
+        let attempted = &self.send.record;
+        // In these cases the change itself may have made the attempt fail.
+        let has_tx = attempted.job.is_none() && !scheduler.catalog.is_plain(&attempted.command.name);
+        if has_tx || error.hints().code == Some(FaultCode::Contention) {
+            return Ok(());
+        }
+        let Some(mut current) = StoredSend::read(scheduler.journal(), self.name).await? else {
+            return Ok(());
+        };
+        if current.offset != self.send.offset && current.record.id == attempted.id {
+            let mut removal = current.removal();
+            recurring::write_next(&scheduler.commands, self.name, &current.record, &mut removal)?;
+            self.removal = removal;
+            self.send = current;
         }
         Ok(())
     }
