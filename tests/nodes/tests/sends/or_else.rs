@@ -278,7 +278,8 @@ fn a_failure_counts_although_its_attempt_has_changed_the_schedule() {
         host.set_wall("2027-01-01T10:59:00Z".parse::<Timestamp>().expect("a time"));
         let server = MailServer::down(&host);
         let called = server.clone();
-        let builder = builder(&server).service(move |wiring| Renewals(called, wiring.node_handle()));
+        let builder =
+            builder(&server).service(move |wiring| Renewals(called, wiring.node_handle()));
         let node = builder.start().await.expect("it starts");
         let scheduled = server.transact(&node, |tx| {
             let hourly = Calendar::cron("0 * * * *", "UTC");

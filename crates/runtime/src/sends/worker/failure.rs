@@ -57,7 +57,8 @@ impl DueSend<'_> {
         let scheduler = self.scheduler;
         let attempted = &self.send.record;
         // In these cases the change itself may have made the attempt fail.
-        let has_tx = attempted.job.is_none() && !scheduler.catalog.is_plain(&attempted.command.name);
+        let has_tx =
+            attempted.job.is_none() && !scheduler.catalog.is_plain(&attempted.command.name);
         if has_tx || error.hints().code == Some(FaultCode::Contention) {
             return Ok(());
         }
