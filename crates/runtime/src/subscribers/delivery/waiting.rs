@@ -121,7 +121,7 @@ impl OwnershipEpoch<'_> {
         let signal = unless(self.handovers.changed(), signal);
 
         // Some failures use up no attempt, such as a circuit breaker's failed trial call, so their event could be
-        // retried forever. During the wait, let an operator skip the last such event, which makes it a dead letter.
+        // retried forever. During the wait, let an operator skip the last such event, which gives it up.
         let queue = self.recorder.progress.queue();
         let probe = self.retries.last_probe.and_then(|position| queue.get(position));
         let probe = probe.filter(|failed| failed.is_deferred);
