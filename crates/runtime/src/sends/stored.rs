@@ -58,10 +58,11 @@ pub(super) fn failures_key(name: &str) -> StreamName {
 }
 
 impl SendRecord {
-    /// True if the send's retries store their failures separately.
+    /// True if the send's retries store their failures separately. Those of a schedule stay in its record, from which a
+    /// change of the schedule takes them over.
     pub(super) fn is_large(&self) -> bool {
         let follow_up_bytes = self.or_else.as_ref().map_or(0, |follow_up| follow_up.payload.len());
-        self.command.payload.len() + follow_up_bytes > REWRITTEN_BYTES_MAX
+        self.schedule.is_none() && self.command.payload.len() + follow_up_bytes > REWRITTEN_BYTES_MAX
     }
 }
 

@@ -269,6 +269,24 @@ fn a_change_does_not_repeat_an_occurrence_that_runs_without_a_tx() {
 }
 
 #[test]
+fn a_change_keeps_the_failed_attempts_of_a_large_occurrence() {
+    run(1, async |host| {
+        let app = start(&host).await;
+        app.partner.fail_only(&[&"a".repeat(600)]);
+        let stage = |tx: &mut Tx| {
+            let daily = Calendar::daily(at("2026-01-01T00:00Z"), "UTC");
+            tx.schedule(NAME, daily, tell(&"a".repeat(600))).retry(Retry::fixed(3, HOUR));
+        };
+        for _created_and_changed in 0..2 {
+            commit(&app, stage).await;
+            app.pass(SECOND).await;
+            let attempts = app.node().sends().get(NAME).await.expect("it waits").attempts;
+            assert_eq!((app.partner.calls().len(), attempts), (1, 1));
+        }
+    });
+}
+
+#[test]
 fn an_occurrence_changes_or_ends_its_own_schedule() {
     run(1, async |host| {
         let app = start(&host).await;
@@ -401,6 +419,12 @@ fn what_cannot_work_is_refused_before_the_commit() {
         let why =
             refusal(&app, |tx| _ = tx.schedule(NAME, hourly(), Collect).concurrency("a", 2)).await;
         assert!(why.contains("would overlap"), "{why}");
+        let both = |tx: &mut Tx| {
+            tx.schedule(NAME, hourly(), renew("a"));
+            tx.send(renew("a")).named(NAME);
+        };
+        let why = refusal(&app, both).await;
+        assert!(why.contains("give the send another name"), "{why}");
         assert_eq!(names(app.node()).await, [""; 0]);
 
         commit(&app, |tx| _ = tx.schedule(NAME, hourly(), renew("a"))).await;

@@ -130,20 +130,27 @@ async fn is_of_a_tenant(node: &NodeContext, name: &str) -> Result<bool, Fault> {
     Ok(!node.journal.records(prefix.as_str(), prefix.as_str(), 1).await?.records.is_empty())
 }
 
-/// Refuses a transaction that sends two different commands under one name, so that the first can never run.
+/// Refuses a transaction that has two different commands under one name, or a send and a schedule, so that the first
+/// can never run.
 pub(crate) fn check_commands(sends: &[StagedSend]) -> Result<(), Fault> {
-    // Maps each name to the command that was last sent under it.
+    // Maps each name to the command that was last sent under it, and to whether that recurs.
     let mut last_commands = HashMap::new();
     for send in sends {
         match send {
             StagedSend::Unsend(name) => {
                 last_commands.remove(name);
             }
-            StagedSend::Send { command, name: Some(name), .. } => {
-                if let Some(lost) = last_commands.insert(name, &*command.name)
-                    && *lost != *command.name
-                {
+            StagedSend::Send { command, name: Some(name), schedule, .. } => {
+                let recurs = schedule.is_some();
+                let former = last_commands.insert(name, (&*command.name, recurs));
+                let Some((lost, has_recurred)) = former else { continue };
+                if *lost != *command.name {
                     return Err(name_taken(name, lost, &command.name));
+                }
+                if has_recurred != recurs {
+                    return Err(Fault::invalid(format!(
+                        "cannot send and schedule `{lost}` under the one name `{name}`; give the send another name"
+                    )));
                 }
             }
             StagedSend::Send { name: None, .. } => {}

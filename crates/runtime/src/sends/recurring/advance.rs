@@ -37,7 +37,8 @@ pub(in crate::sends) fn write_next(
     Ok(())
 }
 
-/// Replaces the occurrence of `send` by a later one, if the schedule's [`Missed`] says so. Returns true if it does.
+/// Replaces the occurrence of `send` by a later one, if the schedule's [`Missed`] says so. Returns true if it has
+/// rewritten the record, whose new pointer then starts the attempt.
 pub(in crate::sends) async fn skip_missed(
     commands: &Commands,
     name: &str,
@@ -45,9 +46,8 @@ pub(in crate::sends) async fn skip_missed(
 ) -> Result<bool, Fault> {
     let Some(schedule) = send.record.schedule.clone() else { return Ok(false) };
     let missed = schedule.on_missed();
-    // An occurrence stays once it has been chosen or attempted, which rewrites its record.
-    let is_untouched = send.record.sent_at.is_none() && !send.has_separate_failures();
-    if missed == Missed::All || !is_untouched {
+    // An occurrence stays once its record is rewritten: by this choice, by a failure, or by an operator.
+    if missed == Missed::All || send.record.sent_at.is_some() {
         return Ok(false);
     }
     if !Now::of(commands).is_wall_confirmed {
@@ -68,7 +68,8 @@ pub(in crate::sends) async fn skip_missed(
     let Some(next) = (if is_skipped { after(chosen) } else { Some(chosen) }) else {
         return Ok(false);
     };
-    if next == current {
+    // An occurrence that is on time is recorded as chosen, since it may now wait long for a breaker or a rate limit.
+    if next == current && missed != Missed::None {
         return Ok(false);
     }
 
@@ -76,10 +77,10 @@ pub(in crate::sends) async fn skip_missed(
     let settled = if is_skipped { chosen } else { just_before(chosen) };
     let mut record = successor(&send.record, &schedule, settled, next);
     // Without this, a schedule behind a backlog could be replaced each time that its turn comes, and never run.
-    record.sent_at = (missed == Missed::One).then_some(send.offset.0);
+    record.sent_at = (!is_skipped).then_some(send.offset.0);
     write_occurrence(commands, name, record, &mut writes);
     let context = send.record.context.to_context();
-    if commands.committer.commit_writes(writes, &context).await?.is_some() {
+    if commands.committer.commit_writes(writes, &context).await?.is_some() && next != current {
         tracing::warn!(send = name, from = %current, "a schedule skips missed occurrences");
     }
     Ok(true)

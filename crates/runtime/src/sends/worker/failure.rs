@@ -20,6 +20,7 @@ impl DueSend<'_> {
         error: &JobError,
         occurrence: Option<Occurrence<'_>>,
     ) -> Result<(), Fault> {
+        let attempted_at = self.send.offset;
         if self.send.record.schedule.is_some() {
             Box::pin(self.adopt_changed_schedule(error)).await?;
         }
@@ -34,7 +35,10 @@ impl DueSend<'_> {
         }
         if let Next::Postponed(wait) = next {
             report.postponed(&self.send.record.failures, wait);
-            if let Some(callee) = refusals::cause_of(error) {
+            // A changed schedule has a new pointer, which is due and cannot be parked. So it records its wait.
+            if let Some(callee) = refusals::cause_of(error)
+                && self.send.offset == attempted_at
+            {
                 refusals::set_awaited(callee);
                 return Ok(());
             }
@@ -65,7 +69,9 @@ impl DueSend<'_> {
         let Some(mut current) = StoredSend::read(scheduler.journal(), self.name).await? else {
             return Ok(());
         };
-        if current.offset != self.send.offset && current.record.id == attempted.id {
+        let is_same =
+            current.record.id == attempted.id && current.record.command.name == attempted.command.name;
+        if is_same && current.offset != self.send.offset {
             let mut removal = current.removal();
             recurring::write_next(&scheduler.commands, self.name, &current.record, &mut removal)?;
             self.removal = removal;
