@@ -62,7 +62,8 @@ impl SendRecord {
     /// change of the schedule takes them over.
     pub(super) fn is_large(&self) -> bool {
         let follow_up_bytes = self.or_else.as_ref().map_or(0, |follow_up| follow_up.payload.len());
-        self.schedule.is_none() && self.command.payload.len() + follow_up_bytes > REWRITTEN_BYTES_MAX
+        self.schedule.is_none()
+            && self.command.payload.len() + follow_up_bytes > REWRITTEN_BYTES_MAX
     }
 }
 

@@ -69,8 +69,8 @@ impl DueSend<'_> {
         let Some(mut current) = StoredSend::read(scheduler.journal(), self.name).await? else {
             return Ok(());
         };
-        let is_same =
-            current.record.id == attempted.id && current.record.command.name == attempted.command.name;
+        let is_same = current.record.id == attempted.id
+            && current.record.command.name == attempted.command.name;
         if is_same && current.offset != self.send.offset {
             let mut removal = current.removal();
             recurring::write_next(&scheduler.commands, self.name, &current.record, &mut removal)?;
