@@ -20,6 +20,9 @@ use crate::subscribers::Subscription;
 /// An error text is cut to this many characters before it is logged or reported, since it may quote a whole response.
 const ERROR_CHARS_MAX: usize = 4000;
 
+/// Outlasts the check of a database that does not answer, after which the work goes on.
+const DATABASE_WAIT: Duration = Duration::from_secs(6);
+
 impl Subscription {
     /// Awaits `delivery`, which calls the subscriber with `event`, within the time limit of an attempt.
     ///
@@ -39,6 +42,7 @@ impl Subscription {
             Box::pin(self.catch_up(commands, work, offset, &Rerun::default())).await?;
         }
 
+        let is_unchecked = !has_checked_databases(commands).await;
         // The check of the journal's server may impose a hold. Its wait is limited, so that the node can drain.
         if commands.pauses.may_be_held() {
             let checked = commands.pauses.server_checked();
@@ -49,7 +53,7 @@ impl Subscription {
             ))
             .await;
         }
-        if commands.pauses.may_be_held() || self.is_paused_by_operator(commands) {
+        if is_unchecked || commands.pauses.may_be_held() || self.is_paused_by_operator(commands) {
             // The length of this wait does not matter: the pause interrupts the subscriber, which ends the wait.
             let error = WorkError::plain("it is paused, or the journal may be held");
             let wait = Duration::from_secs(1);
@@ -141,4 +145,18 @@ impl Subscription {
             _ => DeliveryError::Failed(why.into()),
         }
     }
+}
+
+/// Waits for the checks of the inboxes' databases that are due, since they may impose a hold. False if one is late.
+async fn has_checked_databases(commands: &Commands) -> bool {
+    let Some(watches) = commands.pauses.databases.get() else { return true };
+    for watch in watches {
+        if watch.is_due() {
+            let checked = Box::pin(catga_host::timeout(&*commands.node.host, DATABASE_WAIT, watch.done()));
+            if checked.await.is_err() {
+                return false;
+            }
+        }
+    }
+    true
 }

@@ -33,7 +33,7 @@ use crate::command::stored::{encode, read};
 /// The key of a [`Seen`] is this prefix, followed by the name of the inbox.
 const PREFIX: &str = "catga.agenda/inbox-hold/";
 
-/// How long a starting node, a job or a step waits for the database. Without an answer it goes on.
+/// How long a starting node or some work waits for the database. Without an answer it goes on.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
 
 /// How long a check without a connection of the inbox counts. Each opens a connection.
