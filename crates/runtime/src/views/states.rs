@@ -9,7 +9,9 @@ use std::any::TypeId;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::{Aggregate, Fault, FaultCode, Index, StreamKey, StreamName, TxLink, ViewId, read_state};
+use catga_core::{
+    Aggregate, Fault, FaultCode, Index, StreamKey, StreamName, TxLink, ViewId, read_state,
+};
 
 pub use self::list::List;
 use super::indexes::reader::Caller;
@@ -153,7 +155,8 @@ impl<A: Aggregate> States<A> {
         // The tenant is checked after the read, since another tenant may begin the stream meanwhile. An error of the
         // fold may quote the stream's events, so it comes last too.
         commands.streams.tenants.admit_read(&stream, &caller.scope).await?;
-        let is_unreadable = state.as_ref().is_err_and(|fault| fault.code() == FaultCode::Unreadable);
+        let is_unreadable =
+            state.as_ref().is_err_and(|fault| fault.code() == FaultCode::Unreadable);
         if is_unreadable {
             // If a newer release has written the stream, another node can answer.
             Box::pin(commands.releases.read_registrations(&*commands.node.journal)).await?;

@@ -152,7 +152,8 @@ async fn has_checked_databases(commands: &Commands) -> bool {
     let Some(watches) = commands.pauses.databases.get() else { return true };
     for watch in watches {
         if watch.is_due() {
-            let checked = Box::pin(catga_host::timeout(&*commands.node.host, DATABASE_WAIT, watch.done()));
+            let checked =
+                Box::pin(catga_host::timeout(&*commands.node.host, DATABASE_WAIT, watch.done()));
             if checked.await.is_err() {
                 return false;
             }
