@@ -60,7 +60,8 @@ impl Scanner<'_> {
             }
             end + 1
         } else {
-            let is_end = |byte: &&u8| byte.is_ascii_whitespace() || matches!(byte, b',' | b']' | b'}');
+            let is_end =
+                |byte: &&u8| byte.is_ascii_whitespace() || matches!(byte, b',' | b']' | b'}');
             self.0.iter().take_while(|byte| !is_end(byte)).count().max(1)
         };
         let (token, rest) = self.0.split_at(len);
