@@ -41,7 +41,7 @@ pub(crate) enum SendEnd {
     /// The handler has answered, but the answer is too large or cannot be encoded.
     AnswerLost = 3,
     SagaBegun = 4,
-    /// The send was a dead letter, and was discarded.
+    /// The send was a dead letter and was discarded, or its `or_else` has taken its last failure.
     Dead = 5,
     Expired = 6,
 }
