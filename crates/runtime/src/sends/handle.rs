@@ -159,6 +159,8 @@ impl<'a> Sends<'a> {
 
     /// Retries a failed send immediately. If it fails again, it is retried for another `limits.retry_period`.
     ///
+    /// A send that waits behind a breaker or a rate limit keeps its failures, and only becomes the next to try.
+    ///
     /// # Errors
     /// `not-found`, or `wrong-state` if no attempt has failed or the next one is due already.
     pub async fn retry(self, name: &str) -> Result<(), Fault> {

@@ -20,7 +20,8 @@ use crate::sends::stored::StoredSend;
 
 /// What an operator does to a send.
 pub(super) enum Change {
-    /// Makes the send due now, and forgets its failures. It is refused unless an attempt has failed.
+    /// Makes the send due now, and forgets its failures. It is refused unless an attempt has failed. A parked send keeps
+    /// its failures, and only becomes the next to try.
     Retry,
     /// As `Retry`, but also for a send that has not failed. It is refused if the sends of the command are paused.
     Run,

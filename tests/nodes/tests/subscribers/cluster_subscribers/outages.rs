@@ -107,7 +107,7 @@ fn dead_letter_that_an_operator_discards_ends_the_wait_for_it() {
         order_all(&shop).await;
         shop.wait_until_held("ship", 3, 0).await;
         for letter in shop.letters("ship").await {
-            let discarded = shop.nodes[1].letters().discard(&letter.id).await;
+            let discarded = shop.nodes[1].letters().force_discard(&letter.id).await;
             discarded.expect("it is there");
         }
         assert_eq!(shop.shipped_in_the_end(&host, 5).await, [4, 5, 6, 7, 8]);
