@@ -65,7 +65,7 @@ pub(crate) struct Args {
     /// Only these numbers of clients
     #[arg(long, value_name = "N,…")]
     clients: Option<String>,
-    /// The number of jobs of `waiting`
+    /// The number of jobs of `waiting`, or of the case `schedules`
     #[arg(long, value_name = "N")]
     size: Option<String>,
 }
@@ -111,7 +111,8 @@ impl Args {
 pub(crate) fn run(args: &Args) -> Result<()> {
     let selects = args.only.is_some() || args.cases.is_some() || args.clients.is_some();
     ensure!(args.name != ALL || !selects, "--only, --cases and --clients need one benchmark");
-    ensure!(args.size.is_none() || args.name == "waiting", "only `waiting` has --size");
+    let has_size = args.name == "waiting" || args.cases.as_deref() == Some("schedules");
+    ensure!(args.size.is_none() || has_size, "only `waiting` and the case `schedules` have --size");
     if args.name == ALL || args.feature_of_servers().is_some() {
         // A benchmark needs few of them, and fails if it lacks one.
         for error in catga_servers::install_missing() {

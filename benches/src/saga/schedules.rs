@@ -58,7 +58,7 @@ impl Renewals {
 
 pub(super) fn run(options: &Options) -> Result<(Vec<Row>, String)> {
     let dir = directory()?;
-    let count = size(options, [1_000, 20_000, 100_000]);
+    let count = options.size.unwrap_or(size(options, [1_000, 20_000, 100_000]));
     // A started node counts its jobs.
     let settle = Duration::from_millis(size(options, [300, 1_000, 3_000]));
     let measurement = |subject, recurs| {
