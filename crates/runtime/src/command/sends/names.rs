@@ -231,7 +231,7 @@ pub(crate) async fn read_schedules(
         let offset = record.as_ref().map(|record| record.offset);
         conditions.push(Condition::RecordAt { key: key(name), offset });
         if let Some(record) = record {
-            replaced.schedules.insert(name.clone(), record.value.clone());
+            replaced.schedules.insert(name.clone(), record.value);
         }
     }
     Ok(conditions)
