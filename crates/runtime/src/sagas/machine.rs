@@ -141,6 +141,7 @@ use crate::base::supervisor::Work;
 use crate::command::commit::changed_meanwhile;
 use crate::command::stored::StoredCommand;
 use crate::scheduler::gate::Callee;
+use crate::scheduler::refusals;
 use crate::scheduler::runner::Runner;
 
 /// One saga in memory: its recorded state, its function, and its running attempts.
@@ -185,6 +186,7 @@ impl Machine {
                 saga,
                 cancel_reason: None,
                 must_advance_again: false,
+                attempted_below: 0,
                 now,
             },
             function: None,
@@ -199,6 +201,10 @@ impl Machine {
     pub(super) fn take_over(&mut self) {
         self.error_watch = self.run.scheduler.node.error_texts.watch();
         self.run.signals.note_wake_up(&self.run.saga);
+        // A turn shows that the saga was parked, which happens only after each due step has had an attempt.
+        if refusals::has_turn() {
+            self.run.attempted_below = self.run.saga.history.steps.len() as u32;
+        }
     }
 
     /// Notes the saga's due `pointers`, and reads its cancel request. A pointer is either an alarm that the saga has

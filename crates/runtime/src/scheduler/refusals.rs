@@ -52,6 +52,11 @@ pub(crate) fn add_turn(turn: Turn) {
     with_notes(|notes| notes.turns.push(turn));
 }
 
+/// True if the current job has a turn that it has not used yet.
+pub(crate) fn has_turn() -> bool {
+    with_notes(|notes| !notes.turns.is_empty()).unwrap_or(false)
+}
+
 /// Takes the current job's turn at `turnstile`, if it has one.
 pub(crate) fn take_turn(turnstile: &Arc<Turnstile>) -> Option<Turn> {
     with_notes(|notes| {

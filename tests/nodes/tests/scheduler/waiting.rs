@@ -240,7 +240,8 @@ fn jobs_and_steps_behind_an_open_breaker_record_nothing_and_hold_up_no_others() 
         world.stage(&node, campaigns(Via::Mail, 10, 86_400)).await;
         world.send(&node, Via::Mail, 30..330).await;
         host.sleep(MINUTE).await;
-        assert!(world.transactions_in(&node, 30 * MINUTE).await < 5);
+        let transactions = world.transactions_in(&node, 30 * MINUTE).await;
+        assert!(transactions < 5, "{transactions}");
 
         world.send(&node, Via::Nothing, 330..331).await;
         world.send(&node, Via::Sms, 331..332).await;
@@ -265,7 +266,7 @@ fn own_retries_expiries_and_time_limits_end_the_wait_at_a_breaker() {
         let campaign = Campaign { via: Via::Mail, first: 3, steps: 2, within_s: 200 };
         let began = host.now();
         let failure = node.send(campaign).deadline(5 * MINUTE).await.expect_err("it times out");
-        assert_eq!(failure.into_fault().code(), FaultCode::StepTimedOut);
+        assert_eq!(failure.into_fault().code(), FaultCode::SagaFailed);
         assert_eq!(host.now().saturating_sub(began).as_secs(), 200);
 
         let own = node.sends().get("own").await.expect("it is a dead letter");

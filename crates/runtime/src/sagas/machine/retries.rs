@@ -44,6 +44,7 @@ impl Machine {
         }
         run.sagas.metrics.count_step("postponed");
         self.attempts.refused.insert(step, callee);
+        self.run.attempted_below = self.run.attempted_below.max(step + 1);
         true
     }
 

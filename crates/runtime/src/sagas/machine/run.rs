@@ -40,6 +40,9 @@ pub(crate) struct Run {
     pub(super) cancel_reason: Option<String>,
     /// True if the machine has stopped early to let the worker commit, and must advance again after that effect.
     pub(crate) must_advance_again: bool,
+    /// The steps below this number are not [queued](Self::enqueue) again, since a guard may have refused their attempts.
+    /// The journal does not show that.
+    pub(super) attempted_below: u32,
     /// One reading of the clocks, which all decisions of one advance share.
     pub(crate) now: Now,
 }
@@ -118,7 +121,8 @@ impl Run {
         let plan = &self.saga.history.step(step).plan;
         let open = function.and_then(|function| function.open.get(&step));
         let has_time_limit = open.is_some_and(|open| open.request.within.is_some());
-        if has_time_limit && !plan.is_queued && self.saga.failures.get(step).is_none() {
+        let was_attempted = step < self.attempted_below || self.saga.failures.get(step).is_some();
+        if has_time_limit && !plan.is_queued && !was_attempted {
             let plan = Plan { is_queued: true, ..plan.clone() };
             self.push(step, SagaChange::Planned(Box::new(plan)));
         }
