@@ -293,8 +293,8 @@ fn a_waiting_send_runs_early_and_once_unless_it_is_paused() {
     run(1, async |host| {
         let post = Post::default();
         let node = post.builder().host(host).start().await.expect("starts");
-        pause(&node, &[(Sends, "mail")]).await;
         node.send(Remind(1)).await.expect("sent");
+        pause(&node, &[(Sends, "mail")]).await;
         let run_now =
             async || node.pauses().run_now(Sends, "reminder").await.map_err(|it| it.code());
         assert_eq!(run_now().await, Err(FaultCode::WrongState));

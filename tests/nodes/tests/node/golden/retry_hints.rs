@@ -168,9 +168,9 @@ fn stored_failures_wait_as_their_errors_ask_and_permanent_ones_wait_for_an_opera
         let sagas = node.sagas().list(None, "", 10).await.expect("listed").items;
         let charge = sagas.iter().find(|saga| saga.key == "ann").expect("it is open");
         assert_eq!(charge.code.as_deref(), Some("dependency-unavailable"));
-        // Of the sends that are not due, only the queued one counts as a backlog.
+        // The sends that wait for a retry or for their turn count as a backlog.
         let metrics = node.metrics_text();
-        assert!(metrics.contains("catga_send_backlog{command=\"call\"} 1\n"), "{metrics}");
+        assert!(metrics.contains("catga_send_backlog{command=\"call\"} 2\n"), "{metrics}");
 
         host.sleep(10 * MINUTE).await;
         assert_eq!(bank.take_calls(), ["event-busy", "send-busy", "send-queued", "step-busy"]);
