@@ -201,6 +201,29 @@ async fn a_served_job_that_would_keep_no_status_is_refused_before_the_commit() {
 }
 
 #[tokio::test]
+async fn a_served_job_replaces_no_job_or_status_of_another_caller() {
+    let (served, _permits) = start().await;
+    for (id, state) in [("later", "waiting"), ("2026", "done"), ("broken", "failed")] {
+        order(&served, id).await;
+        let status = status_in(&served, id, state).await;
+        for other in [Some("bob"), None] {
+            let sent = served.node.send(Order { id: id.to_owned() }).context(of_acme(other));
+            let refusal = sent.await.expect_err("it is refused").to_string();
+            assert!(refusal.contains("put the caller into the name"), "{refusal}");
+        }
+        assert_eq!(served.get(&format!("/exports/{id}"), &[ANN]).await.json(), status);
+        assert_hidden(&served, id, BOB).await;
+    }
+
+    // The owner may use the name again, and each tenant has its own names.
+    order(&served, "later").await;
+    assert_eq!(served.send("POST /exports/later", &[OTHER_ANN], "").await.status, 204);
+    // The name is free once the status is no longer kept.
+    served.skip_secs(25 * 3600);
+    assert_eq!(served.send("POST /exports/2026", &[BOB], "").await.status, 204);
+}
+
+#[tokio::test]
 async fn openapi_has_the_states_and_the_type_of_the_reply() {
     let (served, _permits) = start().await;
     let document = served.get("/openapi.json", &[ANN]).await.json();

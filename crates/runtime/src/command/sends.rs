@@ -21,6 +21,7 @@
 //! - [`names`] checks the named sends that a transaction replaces or removes.
 //! - [`count`] estimates the number of sends, for their limit.
 //! - [`served`] remembers the sends whose status a route serves.
+//! - [`owners`] keeps such a send from replacing that of another principal.
 
 mod cause;
 mod chain;
@@ -29,6 +30,7 @@ mod current_job;
 mod got_events;
 pub(crate) mod ids;
 pub(crate) mod names;
+pub(crate) mod owners;
 mod passed_cause;
 mod remote_cause;
 mod served;

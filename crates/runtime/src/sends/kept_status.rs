@@ -20,12 +20,11 @@ use prost::{Enumeration, Message};
 use super::{SendRecord, key, progress};
 use crate::base::context::NodeContext;
 use crate::command::commit::Writes;
+use crate::command::sends::owners::{ENDED, OPEN};
 use crate::command::stored::{encode, read};
 use crate::scheduler::Scheduler;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 
-const OPEN: &str = "catga.agenda/send-open/";
-const ENDED: &str = "catga.agenda/send-ended/";
 const ENDED_UNTIL: &str = "catga.agenda/send-ended-until/";
 
 /// The most statuses that one effect of [`tidy`] changes.

@@ -7,6 +7,7 @@ use super::{Author, HandlerRun};
 use crate::command::commit::Writes;
 use crate::command::faults::too_late;
 use crate::command::sends::names::{Replaced, check_replaced, give_owners, read_schedules};
+use crate::command::sends::owners::check_owners;
 use crate::command::streams::boundaries::check_begun;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the
@@ -75,7 +76,8 @@ pub(super) async fn find_replaced(
         replaced = check_replaced(node, tx.context(), &sends, run.command).await;
     }
     let mut replaced = replaced?;
-    let conditions = read_schedules(node, &sends, &mut replaced).await?;
+    let mut conditions = read_schedules(node, &sends, &mut replaced).await?;
+    conditions.extend(check_owners(run.commands, tx.context(), &sends).await?);
     tx.with_staged(|staged| staged.conditions.extend(conditions));
     Ok(replaced)
 }

@@ -62,6 +62,16 @@ pub(super) struct WaitingSend {
     /// Set if the send recurs. The calendar itself is not decoded.
     #[prost(message, optional, tag = "32")]
     schedule: Option<()>,
+    #[prost(bool, tag = "36")]
+    is_for_other_tenant: bool,
+}
+
+impl WaitingSend {
+    /// The principal who may read the status of this send.
+    pub(super) fn into_owner(self) -> Option<String> {
+        let principal = self.context.principal?;
+        if principal.is_empty() || self.is_for_other_tenant { None } else { Some(principal) }
+    }
 }
 
 /// Replaces the names in `sends` by the stored ones, which have the tenant. Returns the conditions under which they

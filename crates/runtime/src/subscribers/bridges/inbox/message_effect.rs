@@ -17,6 +17,7 @@ use crate::command::faults::invalid_effect;
 use crate::command::sends::SendOrigin;
 use crate::command::sends::ids::check_unused;
 use crate::command::sends::names::{check_replaced, give_owners};
+use crate::command::sends::owners::check_owners;
 
 /// Follows the text of a rejection of the kind `Forbidden` or `Unauthenticated`.
 const NO_GRANTS: &str = " (a message has no grants and no credential: see `Inbox::principal`)";
@@ -129,6 +130,7 @@ impl MessageEffect<'_> {
                         Box::pin(give_owners(&commands.node, context, &mut sends, None)).await?,
                     );
                 }
+                writes.conditions.extend(Box::pin(check_owners(commands, context, &sends)).await?);
                 replaced =
                     Some(Box::pin(check_replaced(&commands.node, context, &sends, None)).await?);
             }
