@@ -31,7 +31,8 @@ pub(crate) async fn run(command: SchedulesCommand, target: &Target) -> Done {
     match command {
         SchedulesCommand::List => {
             let columns = ["name", "cron", "last", "next"];
-            target.list("/cluster/schedules", "schedules", &columns).await?;
+            let what = "schedules are declared; `sends list` shows those that handlers have made";
+            target.list("/cluster/schedules", what, &columns).await?;
             pauses::list(&["schedule"], target).await
         }
         SchedulesCommand::Pause(it) => pauses::pause("schedule", it, target).await,

@@ -2,8 +2,11 @@
 
 mod listing;
 
+use std::error::Error;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use serde_json::Value;
 
 use crate::Done;
 use crate::client::Call;
@@ -75,6 +78,13 @@ impl NamedSend {
         let path = route.replace("{name}", &encoded(&self.name).to_string());
         if parameters.is_empty() { path } else { format!("{path}?{}", parameters.join("&")) }
     }
+
+    /// The send as the node shows it, or null. The request that follows reports why it is not shown.
+    async fn find(&self, target: &Target) -> Result<Value, Box<dyn Error>> {
+        let mut api = target.connect().await?;
+        let path = self.path("/cluster/sends/{name}", Vec::new());
+        Ok(api.get(&path).await.unwrap_or_default())
+    }
 }
 
 pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
@@ -85,14 +95,26 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
             pauses::list(&["send", "schedule"], target).await
         }
         SendsCommand::Backlog => listing::backlog(target).await,
-        SendsCommand::Show(send) => {
+        SendsCommand::Show(mut send) => {
+            // The id of a dead letter, unless a send has that very name.
+            if let Some(name) = send.name.strip_prefix("send:").map(str::to_owned)
+                && !name.is_empty()
+                && send.find(target).await?.is_null()
+            {
+                send.name = name;
+            }
             target.show(&send.path("/cluster/sends/{name}", Vec::new()), &listing::details).await
         }
         SendsCommand::Pause(it) => pauses::pause("send", it, target).await,
         SendsCommand::Resume(it) => pauses::resume("send", it, target).await,
         SendsCommand::Run(send) => {
             let call = Call::post(send.path("/cluster/run/send/{name}", Vec::new()), &());
-            target.change(call, &format!("send {} is due now", send.name)).await
+            let found = send.find(target).await?;
+            let mut done = format!("send {} is due now", send.name);
+            if let Some(occurrence) = found["schedule"]["occurrence"].as_str() {
+                done += &format!(", for its occurrence of {occurrence}");
+            }
+            target.change(call, &done).await
         }
         SendsCommand::Retry { send, if_version } => {
             let call = Call::post(send.path("/cluster/sends/{name}/retry", query(if_version)), &());
@@ -103,6 +125,10 @@ pub(crate) async fn run(command: SendsCommand, target: &Target) -> Done {
         SendsCommand::Discard { send, if_version, force } => {
             let mut parameters = query(if_version);
             let mut done = format!("send {} is discarded", send.name);
+            let found = send.find(target).await?;
+            if found["schedule"].is_object() {
+                done += ", and its schedule has ended";
+            }
             if force {
                 parameters.push("force=true".to_owned());
                 done += "; an attempt that was running may still complete";

@@ -68,7 +68,7 @@ limits! {
     reruns: u32 = count("32"), "How often a handler runs again after conflicts";
     /// The event then becomes a dead letter, or its subscriber pauses.
     delivery_attempts: u32 = positive("10", above_zero), "The attempts to deliver an event";
-    dead_letters: usize = positive("256", above_zero), "The most dead letters of a subscriber";
+    dead_letters: usize = positive("256", above_zero), "The most failed events of a subscriber or a table that hold up their streams";
     /// A subscriber keeps further ones as ranges of the history. A table stops.
     parked: usize = positive("4096", above_zero), "The most events that are listed behind dead letters";
     /// It includes catching up with the cluster. With [`Duration::MAX`] the node waits without a limit, and logs each

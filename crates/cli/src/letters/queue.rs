@@ -47,6 +47,8 @@ struct Tally {
     ended: usize,
     /// A line for each letter that has changed by something else than this command.
     changed: Vec<String>,
+    /// The id of the letter that has failed again.
+    stopped_at: Option<String>,
 }
 
 impl Tally {
@@ -191,14 +193,19 @@ impl Queue {
         if failed.is_none() {
             failed = self.settle(&mut waiting, &mut tally, 0).await?;
         }
-        let Tally { done: delivered, ended, changed } = &tally;
-        let json = json!({ "chosen": count, "delivered": delivered, "ended": ended, "failed": failed, "changed": changed });
-        output.write(&json, || {
-            tally.text(&match &failed {
-                None => tally.retried(),
-                Some(error) => format!("stopped after {} of {count}: {error}", delivered + ended),
-            })
-        })?;
+        let Tally { done: delivered, ended, changed, stopped_at } = &tally;
+        let json = json!({ "chosen": count, "delivered": delivered, "ended": ended, "failed": failed, "stoppedAt": stopped_at, "changed": changed });
+        let mut text = tally.text(&match &failed {
+            None => tally.retried(),
+            Some(error) => format!("stopped after {} of {count}: {error}", delivered + ended),
+        });
+        if let Some(id) = stopped_at {
+            text += &format!("\n{} has failed again", printable(id));
+            if count > 1 {
+                text += "; to go on, discard it, or retry the others by their ids from `letters list`";
+            }
+        }
+        output.write(&json, || text)?;
         Ok(failed.is_none() && changed.is_empty())
     }
 
@@ -224,7 +231,10 @@ impl Queue {
                             "another operator has discarded it, so it may not have been delivered";
                         tally.changed.push(format!("{}: {why}", letter.id));
                     }
-                    Retried::Failed(error) => failed = Some(error),
+                    Retried::Failed(error) => {
+                        failed = Some(error);
+                        tally.stopped_at = Some(letter.id);
+                    }
                 }
             }
             if failed.is_some() {

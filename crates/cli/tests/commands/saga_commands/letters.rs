@@ -66,7 +66,7 @@ async fn letters_of_all_kinds_are_counted_listed_and_retried() -> Result<(), Box
     node.fails("letters retry fetch", "is not the id of a dead letter");
     node.fails("letters retry --cause timeout", "no dead letter fits");
     node.fails("letters retry --source fetch", "stopped after 0 of 1: the bank is down");
-    node.fails("letters retry --source bank.pay", "stopped after 0 of 3");
+    node.fails("letters retry --source bank.pay", "send:bill/1 has failed again; to go on");
     node.lists("letters list", 4).await;
 
     billing.is_bank_up.store(true, Relaxed);

@@ -97,5 +97,9 @@ async fn a_schedule_shows_its_rule_and_its_next_occurrence() -> Result<(), Box<d
     let shown = node.run("sends show renew")?;
     let occurrence = shown.lines().find(|line| line.starts_with("occurrence")).unwrap_or_default();
     assert!(occurrence.contains("-02-29T09:00:00"), "{shown}");
+    node.prints("sends show send:renew", "0 9 29 2 * UTC");
+    node.prints("schedules list", "`sends list` shows");
+    node.prints("sends run renew", "-02-29T09:00:00");
+    node.prints("sends discard renew --force", "its schedule has ended");
     Ok(())
 }
