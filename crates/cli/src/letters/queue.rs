@@ -202,7 +202,8 @@ impl Queue {
         if let Some(id) = stopped_at {
             text += &format!("\n{} has failed again", printable(id));
             if count > 1 {
-                text += "; to go on, discard it, or retry the others by their ids from `letters list`";
+                text +=
+                    "; to go on, discard it, or retry the others by their ids from `letters list`";
             }
         }
         output.write(&json, || text)?;
