@@ -136,8 +136,13 @@ fn jobs_run_at_the_rate_without_failing() {
                     "{job:?}: {:?}",
                     app.gaps()
                 );
-                // The backlog does not come back all at once.
-                app.assert_metric(r#"catga_outside_rejected_total{name="bank",reason="rate"} 7"#);
+                // A backlog that came back all at once would be refused 28 times. A parked job may be refused again, if
+                // the scanner returns for another job of the same millisecond.
+                let text = app.node.metrics_text();
+                let series = r#"catga_outside_rejected_total{name="bank",reason="rate"} "#;
+                let refusals = text.lines().find_map(|line| line.strip_prefix(series));
+                let refusals: u32 = refusals.expect("a metric").parse().expect("a number");
+                assert!((7..=14).contains(&refusals), "{job:?}: {refusals}");
             },
         );
     }
