@@ -135,7 +135,7 @@ fn sagas_are_found_by_state_command_and_the_beginning_of_their_key() {
         assert_eq!(keys(admin, "command=trip&key=a").await, ["trip a", "trip a/1"]);
         assert_eq!(keys(admin, "command=trip.wait").await, ["trip.wait a"]);
         assert_eq!(keys(admin, "key=a&state=waiting").await, ["trip.wait a"]);
-        assert!(keys(admin, "command=tri").await.is_empty());
+        assert_eq!(admin.get("/cluster/sagas?command=tri").await.status, 400);
 
         agency.is_open.store(true, Relaxed);
         assert_eq!(admin.post("/cluster/sagas/trip/b/retry").await.status, 204);
