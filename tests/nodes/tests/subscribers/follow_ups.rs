@@ -126,7 +126,7 @@ fn a_follow_up_runs_for_the_tenant_of_its_event() {
     run(3, async |host| {
         let server = MailServer::down(&host);
         let node = billing(&server).separate_tenants().start().await.expect("it starts");
-        server.transact(&node, |tx| _ = tx.append(Issued { invoice: 1 })).await.expect("issued");
+        server.transact(&node, |tx| tx.append(Issued { invoice: 1 })).await.expect("issued");
         host.sleep(MINUTE).await;
         assert_eq!(marks(&node).await, ["1: acme"]);
     });
