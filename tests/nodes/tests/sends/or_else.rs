@@ -333,13 +333,15 @@ impl TextMarker {
 
 #[test]
 fn the_rehearsal_of_a_release_finds_a_follow_up_that_it_cannot_run() {
+    type Configure = fn(Builder) -> Builder;
+
     run(1, async |host| {
         let mut app = TestApp::start_with(&host, NO_SAGA, |it| it.service(|_| Marker)).await;
         let sent =
             app.transact(|tx| _ = tx.send(office::tell("a")).after(HOUR).or_else(MarkFailed(1)));
         sent.await.expect("sent");
         app.power_cut().await;
-        let releases: [(fn(Builder) -> Builder, _); 3] = [
+        let releases: [(Configure, _); 3] = [
             (|same| same.service(|_| Marker), 0),
             (|without_handler| without_handler, 1),
             (|changed| changed.service(|_| TextMarker), 1),

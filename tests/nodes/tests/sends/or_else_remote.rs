@@ -131,8 +131,7 @@ fn a_job_that_may_have_run_is_a_dead_letter_until_a_retry_finds_out() {
             }
         })
         .await;
-        let mut faults = CallFaults::default();
-        faults.lost_responses = 1.0;
+        let faults = CallFaults { lost_responses: 1.0, ..CallFaults::default() };
         applications.calls.disturb(host.clone(), faults);
         applications.order().await;
         let desk = &applications.desk;

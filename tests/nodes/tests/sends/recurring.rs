@@ -583,8 +583,7 @@ fn another_application_runs_an_occurrence_once_although_it_changes_without_an_an
         host.sleep(SECOND).await;
         host.set_wall(at("2026-01-01T00:58Z"));
         host.sleep(119 * SECOND).await;
-        let mut faults = CallFaults::default();
-        faults.lost_responses = 1.0;
+        let faults = CallFaults { lost_responses: 1.0, ..CallFaults::default() };
         calls.disturb(host.clone(), faults);
         host.sleep(5 * SECOND).await;
         assert_eq!(notes(&billing).await, ["a 01-01T01:00"]);
