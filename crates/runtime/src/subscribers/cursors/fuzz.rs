@@ -79,7 +79,7 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         let with_changes = choices.flip();
         let mut queue = DeadLetterQueue { entries, overflows: Vec::new() };
         if with_changes && choices.flip() {
-            let since = catga_core::Timestamp::from_millis(choices.number());
+            let since = Timestamp::from_millis(choices.number());
             let count = choices.number();
             queue.overflows.push(Overflow { id: choices.text(12), count, added: count, since });
         }
