@@ -44,6 +44,12 @@ fn entry(choices: &mut Choices<'_>) -> StreamEntry {
     }
 }
 
+fn overflow(choices: &mut Choices<'_>) -> Overflow {
+    let since = Timestamp::from_millis(choices.number());
+    let count = choices.number();
+    Overflow { id: choices.text(12), count, added: count, since }
+}
+
 /// A change that is made from the contents of `entry`. An empty entry gives the removal of the event at `removed`.
 fn change_from(entry: StreamEntry, removed: EventPosition) -> QueueChange {
     let StreamEntry { stream, parks, dead_letter, parked } = entry;
@@ -79,9 +85,7 @@ fn records_of_a_subscriber_round_trip_or_are_rejected() {
         let with_changes = choices.flip();
         let mut queue = DeadLetterQueue { entries, overflows: Vec::new() };
         if with_changes && choices.flip() {
-            let since = Timestamp::from_millis(choices.number());
-            let count = choices.number();
-            queue.overflows.push(Overflow { id: choices.text(12), count, added: count, since });
+            queue.overflows.push(overflow(&mut choices));
         }
         let whole = queue_value(&queue, with_changes);
         assert_eq!(keys.decode_queue(&whole).ok(), Some((queue.clone(), with_changes)));
