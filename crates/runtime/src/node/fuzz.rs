@@ -22,7 +22,7 @@ use crate::sends::stored::SendFailures;
 /// Decodes `bytes` as a record in format 1. Checks that the record round-trips, and that a newer format is rejected.
 fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {
     let key = StreamName::from_stored("key");
-    assert!(decode::<T>(&key, &Bytes::from([&[8], bytes].concat())).is_err(), "a newer format");
+    assert!(decode::<T>(&key, &Bytes::from([&[9], bytes].concat())).is_err(), "a newer format");
     let value: T = decode(&key, &Bytes::from([&[1], bytes].concat())).ok()?;
     assert!(decode::<T>(&key, &encode(&value)).is_ok_and(|again| again == value));
     Some(value)
