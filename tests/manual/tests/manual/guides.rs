@@ -350,7 +350,7 @@ mod retention {
 mod failed_deliveries {
     program!("guide/retries.md");
 
-    contract! { Api: Issue }
+    contract! { Api: Issue, MarkUndeliverable }
 
     #[derive(Command, Serialize, Deserialize)]
     #[command(name = "invoice.issue")]
@@ -377,7 +377,12 @@ mod failed_deliveries {
         Program::new::<Api>(PROGRAM, |_| {
             Catga::builder().service(|_| Billing).service(|_| Invoices)
         })
-        .keys(|shards| shards.key(|cmd: &Issue| cmd.invoice).streams::<Invoice>())
+        .keys(|shards| {
+            shards
+                .key(|cmd: &Issue| cmd.invoice)
+                .key(|cmd: &MarkUndeliverable| cmd.invoice)
+                .streams::<Invoice>()
+        })
         .check(async |app| {
             for invoice in 0..12 {
                 app.node().send(Issue { invoice }).await.unwrap();
