@@ -4,7 +4,7 @@
 //! 2. It reads the genesis record from the pointer, since a cut may remove it from the tape.
 //! 3. If there is no pointer, it sets one that is marked incomplete. Any node then creates the tape and completes the
 //!    pointer. So concurrent starts leave one tape, and a tape that is missing later is known to be lost. A node
-//!    creates no journal if its directory or a peer has one, nor without a name or the permission of its founding gate.
+//!    creates no journal if its directory or a peer has one, nor without the permission of its founding gate.
 //! 4. It verifies its checkpoint's bookmark. A bookmark is durable before its checkpoint begins.
 //! 5. It verifies its applied point. That place is synced before a view is. If the store may lose records in a
 //!    failover, it is also synced before each write of a cursor or a table.
@@ -267,13 +267,6 @@ async fn find_genesis(
                      server; if it has lost its data, bring that back or restore a backup. If you have recreated \
                      the database on purpose, stop that node first",
                     other.name
-                )));
-            }
-            (None, None, None) if setup.options.is_unnamed => {
-                return Err(faults::unavailable(format!(
-                    "{store} has no journal, and a new one needs a name, since programs without one would share \
-                     it: set Catga__App, or call `.app(…)`. If this program has had a journal, check the address \
-                     of the server instead"
                 )));
             }
             (None, None, None) => {

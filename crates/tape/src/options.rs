@@ -12,9 +12,6 @@ use catga_journal::{Backups, CheckpointPace, FoundingGate, LogLimits, ReplicaOpt
 pub struct Options {
     /// The name of the application. A journal or a data directory of another one is refused.
     pub application: String,
-    /// True if that name is only a default, which other programs may have too. The node then opens an existing journal,
-    /// but creates none. False by default.
-    pub is_unnamed: bool,
     /// The name of the node and the options of its journal. The incarnation, the disk and the number
     /// of appends in flight are set when it is opened. The limits apply only to a new journal.
     pub replica: ReplicaOptions,
@@ -96,7 +93,6 @@ impl Options {
     pub fn new(application: impl Into<String>, node: NodeName) -> Self {
         Self {
             application: application.into(),
-            is_unnamed: false,
             // A caller retries at the next leader, so an unknown outcome must be reported at once.
             replica: ReplicaOptions::new(node).with_doubtful_max(0),
             data_dir: None,

@@ -137,8 +137,8 @@ impl Servers {
     }
 
     /// Sets the application name. `Catga__App` overrides it. Streams, schemas and keys are named after it, so that
-    /// several applications can share a server. Without a name, a node uses the journal `catga`, and creates it only
-    /// in a test, or in a debug build that cargo has started.
+    /// several applications can share a server. Only a test, or a debug build that cargo has started, needs none,
+    /// and is `catga`.
     #[must_use]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.application = Some(name.into());

@@ -31,6 +31,13 @@ impl Backend for Servers {
             );
             faults.push(StartFault::Missing { option: "credentials", why });
         }
+        // Also for an existing journal: the node cannot tell whether it is that of its own program.
+        if self.is_unnamed() {
+            let why = "programs without a name would share one journal on these servers. If this program has run \
+                       without a name, set Catga__App=catga, since another name begins an empty journal. Give a new \
+                       program its own name, with Catga__App or `.app(…)`";
+            faults.push(StartFault::Missing { option: "app", why: why.to_owned() });
+        }
         self.check_tls(faults);
         if let Some(data) = &self.data {
             data.check(faults);
@@ -141,7 +148,6 @@ impl Servers {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
         (options.start_wait, options.cuts_tape) = (self.start_wait, self.cuts_log);
-        options.is_unnamed = self.is_unnamed();
         options.keeps_checkpoint_in_store = self.keeps_checkpoint;
         options.backups = self.backups.clone().map(crate::tools::locate);
         options.unscheduled_backups =

@@ -175,23 +175,22 @@ fn a_running_node_waits_while_redis_has_returned_without_its_settings() {
 }
 
 #[test]
-fn only_a_new_journal_needs_a_name() {
-    deployed("only_a_new_journal_needs_a_name", async {
+fn a_deployment_without_a_name_joins_no_journal() {
+    deployed("a_deployment_without_a_name_joins_no_journal", async {
         let server =
             catga_servers::Nats::start("jetstream { sync_interval: always }").expect("NATS");
         let nats = Nats::new(server.url()).monitor(server.monitor_url());
         let unnamed = Shop::new(nats.clone());
         let refusal = unnamed.try_start("first").await.expect_err("it is refused");
-        assert!(refusal.contains("needs a name") && refusal.contains("Catga__App"), "{refusal}");
+        assert!(refusal.contains("Catga__App=catga"), "{refusal}");
 
         // An earlier release has begun the journal under this name by default.
         let former = Shop::new(nats.app("catga"));
         let old = former.start("old").await;
         former.serve(&old, 0).await;
-        let new = unnamed.start("first").await;
+        let refusal = unnamed.try_start("other").await.expect_err("it may be another program");
+        assert!(refusal.contains("Catga__App=catga"), "{refusal}");
         old.shutdown().await;
-        unnamed.serve(&new, 1).await;
-        new.shutdown().await;
     });
 }
 
