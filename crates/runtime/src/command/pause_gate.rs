@@ -280,7 +280,7 @@ impl PauseGate {
             self.hold_ended_ms.store(node.host.wall_ms(), Ordering::Release);
         }
         self.is_held.store(hold.lasts(), Ordering::Release);
-        // The copy of a trial is held as each restored journal is, and nobody is to resume it.
+        // The copy of a trial is held as each restored journal is, and no operator resumes it.
         if let Some(finding) = hold.finding()
             && !node.is_trial
         {

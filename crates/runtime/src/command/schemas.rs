@@ -86,9 +86,10 @@ impl CommandSchemas {
             return Err(Fault::new(FaultCode::UpgradePending, message));
         }
         // The program says by a higher version that the command has changed on purpose.
-        let written =
-            serde_json::from_slice::<Shape>(shape).ok().filter(|_| version == self.version);
-        let Some(written) = written else { return Ok(()) };
+        if version != self.version {
+            return Ok(());
+        }
+        let Ok(written) = serde_json::from_slice::<Shape>(shape) else { return Ok(()) };
         let differences = self.fields.differences(&written);
         let gone = differences.iter().find(|difference| {
             matches!(difference.kind, DifferenceKind::FieldGone | DifferenceKind::FieldRenamed)

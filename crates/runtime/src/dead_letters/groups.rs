@@ -31,7 +31,7 @@ pub struct LetterGroup {
     pub discarding: usize,
     /// True if any of them is [held](Letter::held).
     pub held: bool,
-    /// The error of the one that has failed last.
+    /// The error of the dead letter that has failed last.
     pub error: String,
     /// The earliest of their last attempts.
     pub first: Option<Timestamp>,

@@ -175,7 +175,7 @@ pub(super) enum Withdrawal {
     Confirmed,
     /// The callee has an answer, which the next attempt gets.
     TooLate,
-    /// Nobody knows whether the send has run.
+    /// The callee has not said whether the send has run.
     Unanswered,
 }
 

@@ -8,14 +8,16 @@ use crate::shared::TapeShared;
 
 /// Logs the cause once it has lasted from one check to the next, since the node only waits then. Never returns.
 pub(crate) async fn watch(shared: &TapeShared) {
-    let (host, interval) = (&*shared.host, shared.options.timing.check_interval);
+    let host = &*shared.host;
+    let interval = shared.options.timing.check_interval;
     let mut has_warned = false;
     loop {
         let highest = shared.members.lock().highest_place(host.now());
         host.sleep(interval).await;
         let is_ahead = is_beyond_store(shared, highest, interval).await;
         if is_ahead && !has_warned {
-            let (node, store) = (shared.name(), &shared.store);
+            let node = shared.name();
+            let store = &shared.store;
             tracing::warn!(
                 %node,
                 "a peer has read records that {store} lacks, so this node waits. If that is a copy, as for staging, \

@@ -26,9 +26,10 @@ impl Endpoint {
         parts: &Parts,
         headers: &CallHeaders,
     ) -> Result<Response, CallError> {
-        let Some(keys) = self.keys.as_ref().filter(|_| headers.has_key()) else {
+        let Some(keys) = &self.keys else { return Err(error) };
+        if !headers.has_key() {
             return Err(error);
-        };
+        }
         let mut errors = match &error {
             // No release accepts an invalid header, such as a key that another guest could guess.
             CallError::Invalid(errors) if errors.iter().all(|error| error.header.is_none()) => {

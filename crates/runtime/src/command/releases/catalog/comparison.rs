@@ -72,8 +72,12 @@ impl Declarations {
     /// A warning for each difference between the answers that later releases have stored and the types of this one.
     /// Only a rollback starts despite those.
     pub(crate) fn later_answers(&self, stored: &StoredCatalog) -> Vec<String> {
+        if !stored.knows(&self.release) {
+            return Vec::new();
+        }
+
         let mut warnings = Vec::new();
-        for entry in stored.entries.iter().filter(|_| stored.knows(&self.release)) {
+        for entry in &stored.entries {
             let found = self.compare_answer(entry, stored).into_iter();
             warnings.extend(found.map(|Refusal { name, problem, .. }| {
                 format!(
@@ -99,7 +103,10 @@ impl Declarations {
         let (own, foreign): (Vec<_>, Vec<_>) =
             stored.releases.iter().partition(|release| release.is_related_to(&self.release));
         // A release that is related to none may be any of them with all its handlers renamed.
-        let parts = foreign.into_iter().filter(|_| !own.is_empty()).flat_map(|other| &other.parts);
+        if own.is_empty() {
+            return Vec::new();
+        }
+        let parts = foreign.into_iter().flat_map(|other| &other.parts);
         let parts = parts.filter(|part| own.iter().all(|release| !release.parts.contains(part)));
         parts.filter_map(|part| part.strip_prefix("handler/")).collect()
     }

@@ -180,8 +180,10 @@ fn dropped_value(reader: &EventShape, event: &RecordedEvent) -> Option<Fault> {
     if !event.is_in(reader.categories) {
         return None;
     }
-    let why =
-        reader.check_whole(event).err().filter(|_| !Failpoint::EventReadInPart.is_active())?;
+    let why = reader.check_whole(event).err()?;
+    if Failpoint::EventReadInPart.is_active() {
+        return None;
+    }
     let message = format!("the event `{}` at position {} {why}", event.name, event.meta.position);
     Some(Fault::new(FaultCode::UpgradePending, message))
 }
