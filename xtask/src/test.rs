@@ -36,7 +36,7 @@ use crate::{
 /// Options of `cargo xtask test`.
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct Args {
-    /// Build and run only this test program, this folder of tests, or the unit tests of this crate, such as `sagas`, `sends` or `runtime`
+    /// Build and run only this test program, this folder of tests, or the unit tests of this crate, such as `sagas`, `jobs` or `runtime`
     #[arg(conflicts_with_all = ["quick", "rest", "lint_in_build", "only"])]
     program: Option<String>,
     /// Only those of its tests whose names contain one of these texts

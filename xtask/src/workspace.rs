@@ -205,7 +205,7 @@ mod tests {
     fn a_renamed_import_has_its_package_and_its_key() {
         let workspace = Workspace::load().unwrap();
         let facade = workspace.members.iter().find(|member| member.name == "catga").unwrap();
-        let import = facade.imports.iter().find(|it| it.key == "catga-core").unwrap();
+        let import = facade.imports.iter().find(|it| it.key == "catga-vocabulary").unwrap();
         assert_eq!(import.package, "catga-vocabulary");
     }
 }

@@ -11,8 +11,8 @@ use catga::backend::Backend;
 use catga::backend::journal::Journal;
 use catga::host::TokioHost;
 use catga::{Catga, DataDir, OnDisk};
-use catga_core::{AttemptId, MessageId, NodeName, SessionId, StreamName};
 use catga_engine::{Directive, Effect, RecordWrite, Verdict};
+use catga_vocabulary::{AttemptId, MessageId, NodeName, SessionId, StreamName};
 use harness::{Figures, Options, Row, bytes_in};
 use tokio::runtime::Runtime;
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow};
 use catga::{Context, Saga, StreamName, Timestamp};
-use catga_core::saga::{CATEGORY, Driver, SagaInfo, StepResult};
+use catga_vocabulary::saga::{CATEGORY, Driver, SagaInfo, StepResult};
 use harness::{Figures, Measurement, Options, Row, take_turns};
 
 use super::service::{STEPS, run_steps};

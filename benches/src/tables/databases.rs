@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow};
 use catga::tables::{TableBackend, TablePlace, TableStore};
 use catga::{Offset, Rows, ToSqlValue, rows};
-use catga_core::{Cancelled, TableQuery};
 use catga_postgres::Postgres;
 use catga_sqlite::Sqlite;
+use catga_vocabulary::{Cancelled, TableQuery};
 use harness::{Figures, Goal, Latency, Measurement, Options, Report, Row, folder, take_turns};
 use tokio::runtime::Runtime;
 

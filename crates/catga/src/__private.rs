@@ -1,6 +1,6 @@
 //! The undocumented items that generated code needs. They may change in any release.
 
-pub use catga_core::{
+pub use catga_vocabulary::{
     AggregateLink, Checkpointed, DebugDigest, DebugOf, DeclaredContract, EqualityOf, EventLink,
     IndexCheck, IndexMethod, Indexing, KeyType, KindOf, Loss, NotAKey, NotDebug, NotPartialEq,
     RequestVisitor, ReturnedError, Schema, StoredState, Streaming, check_command_shapes,

@@ -11,7 +11,7 @@ pub use catga_calls::{CallFaults, MemoryCalls, MemoryTransport};
 #[cfg(feature = "http")]
 pub use catga_http::HttpCalls;
 #[cfg(feature = "nats")]
-pub use catga_nats::{NatsCalls, NatsOptions};
+pub use catga_nats_adapter::{NatsCalls, NatsOptions};
 pub use catga_runtime::{
     Export, Exports, HandedOver, Import, ImportHandle, Lost, LostBy, LostJob, LostStep, NoMessages,
     ShardAnswers, Sharded, Shards,

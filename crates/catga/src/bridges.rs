@@ -18,7 +18,7 @@ pub use catga_host::BoxFuture;
 #[cfg(feature = "kafka")]
 pub use catga_kafka::{Kafka, KafkaToken, KafkaTopic};
 #[cfg(feature = "nats")]
-pub use catga_nats::{
+pub use catga_nats_adapter::{
     JetStream, JetStreamConsumer, JetStreamStream, JetStreamSubject, NatsOptions,
 };
 #[cfg(feature = "postgres")]

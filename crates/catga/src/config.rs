@@ -4,8 +4,8 @@ mod backend;
 #[cfg(feature = "http")]
 mod http;
 
-use catga_core::Layer;
 use catga_runtime::{Backend, Builder};
+use catga_vocabulary::Layer;
 
 pub use catga_config::{
     AnySetting, Config, ConfigError, ListedSetting, Loader, Origin, SETTINGS, Secret, Setting,

@@ -34,7 +34,7 @@ macro_rules! from_each {
 from_each! {
     StartError,
     StateError,
-    catga_core::Fault,
+    catga_vocabulary::Fault,
     catga_host::VariableError,
     std::io::Error,
     #[cfg(feature = "http")]

@@ -5,7 +5,7 @@ mod fuzz;
 
 use std::io::{Read, Write};
 
-use catga_core::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
+use catga_vocabulary::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
 use rmp_serde::decode::{Error, ReadRefReader};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -205,8 +205,6 @@ pub use crate::serve::serve;
 pub use crate::unique::{OwnerChanged, Unique, UniqueValue};
 #[cfg(feature = "http")]
 pub use axum;
-#[cfg(feature = "tls")]
-pub use catga_cluster::{Tls, certificate_name};
 #[cfg(feature = "http")]
 #[doc(inline)]
 pub use catga_http::{self as http, Routes};
@@ -214,8 +212,10 @@ pub use catga_http::{self as http, Routes};
 pub use catga_mongodb::{Mongo, mongodb};
 #[cfg(feature = "postgres")]
 pub use catga_postgres::Postgres;
+#[cfg(feature = "tls")]
+pub use catga_raft::{Tls, certificate_name};
 #[cfg(feature = "redis")]
-pub use catga_redis::Redis;
+pub use catga_redis_adapter::Redis;
 #[cfg(feature = "s3")]
 pub use catga_s3::S3;
 /// The macros of utoipa expand to paths that begin with `utoipa`: `use catga::utoipa::{self, ToSchema};`.
@@ -223,8 +223,23 @@ pub use catga_s3::S3;
 pub use utoipa;
 pub use uuid::Uuid;
 
-pub use catga_core::saga::{NextAll, Step, Waits};
-pub use catga_core::{
+pub use catga_derive::{
+    Command, DomainError, Event, Id, IndexKey, Past, Query, aggregate, contract, projection,
+    service, table,
+};
+#[cfg(feature = "cluster")]
+pub use catga_engine::ENGINE_VERSION;
+#[doc(inline)]
+pub use catga_host as host;
+pub use catga_host::{Environment, VariableError};
+pub use catga_runtime::{
+    Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
+    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Progress, ProgressReporter,
+    Schedule, SendState, Sending, SingletonResult, StartError, StartFault, States, Wiring,
+    read_locally,
+};
+pub use catga_vocabulary::saga::{NextAll, Step, Waits};
+pub use catga_vocabulary::{
     Aggregate, Answer, AnyOf, Boundary, Calendar, Call, CipherError, Class, Command, Condition,
     Context, Contract, DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure,
     Fault, FaultCode, FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index,
@@ -234,19 +249,4 @@ pub use catga_core::{
     ScheduleOptions, SendOptions, Service, SessionId, Settled, SqlValue, Stream, StreamEvent,
     StreamKey, StreamName, Subscriber, SubscriberError, Table, TableProjection, Tag, Timestamp,
     ToSqlValue, TraceContext, TwoWayPaged, Tx, View, Wire, Words, rows,
-};
-#[cfg(feature = "cluster")]
-pub use catga_engine::ENGINE_VERSION;
-#[doc(inline)]
-pub use catga_host as host;
-pub use catga_host::{Environment, VariableError};
-pub use catga_macros::{
-    Command, DomainError, Event, Id, IndexKey, Past, Query, aggregate, contract, projection,
-    service, table,
-};
-pub use catga_runtime::{
-    Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Progress, ProgressReporter,
-    Schedule, SendState, Sending, SingletonResult, StartError, StartFault, States, Wiring,
-    read_locally,
 };

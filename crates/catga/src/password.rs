@@ -3,7 +3,7 @@ mod hashing;
 
 use std::fmt;
 
-use catga_core::secret_fields::serialize_password;
+use catga_vocabulary::secret_fields::serialize_password;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::Private;

@@ -31,8 +31,8 @@ use crate::MessagePack;
 /// ```
 ///
 /// See [`Tx::person`](crate::Tx::person), [`People`](crate::admin::People) and, for what stays visible,
-/// [the generic type](catga_core::Personal).
-pub type Personal<T> = catga_core::Personal<T, MessagePack>;
+/// [the generic type](catga_vocabulary::Personal).
+pub type Personal<T> = catga_vocabulary::Personal<T, MessagePack>;
 
 /// A person was erased. A subscriber can delete copies outside of the journal, such as in a mailing list.
 ///
@@ -54,7 +54,7 @@ pub type Personal<T> = catga_core::Personal<T, MessagePack>;
 #[derive(crate::Event, Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[event(name = "catga.person.erased", stream = PersonStream, key = person, crate = "crate")]
 pub struct PersonErased {
-    /// The id of the person, as [`Personal::person`](catga_core::Personal::person) returns it.
+    /// The id of the person, as [`Personal::person`](catga_vocabulary::Personal::person) returns it.
     pub person: String,
     /// The reason.
     pub reason: String,

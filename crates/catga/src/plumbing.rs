@@ -13,7 +13,7 @@
 //! | the layers and indexes of a [`Builder`](crate::Builder) | [`Identity`], [`Stack`], [`IndexName`] |
 
 pub use crate::saga::Journalled;
-pub use catga_core::{
+pub use catga_vocabulary::{
     CommandKind, ContractList, Durable, Each, EventVisitor, Folds, Identity, IndexFilter,
     IndexName, IndexPart, IndexRange, IndexValues, Integer, Kind, MadeOf, Offers, OnFailure, Plain,
     QueryKind, ReadPast, Registrar, Scope, SnapshotCodec, Stack, StartFrom, StreamPlace, Text,

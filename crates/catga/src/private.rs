@@ -1,7 +1,7 @@
 use std::any::type_name;
 use std::fmt;
 
-use catga_core::secret_fields::note_private;
+use catga_vocabulary::secret_fields::note_private;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// A value that must not appear in logs, spans and errors, such as the number of a card.
@@ -51,7 +51,7 @@ impl<T> From<T> for Private<T> {
 
 impl<T: Serialize> fmt::Debug for Private<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        catga_core::debug_redacted("•••", &self.0, f)
+        catga_vocabulary::debug_redacted("•••", &self.0, f)
     }
 }
 

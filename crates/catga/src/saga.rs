@@ -1,6 +1,6 @@
 use crate::MessagePack;
 
-/// The second argument of a handler whose steps are recorded; [`catga_core::saga::Saga`] has its methods.
+/// The second argument of a handler whose steps are recorded; [`catga_vocabulary::saga::Saga`] has its methods.
 ///
 /// ```
 /// use catga::prelude::*;
@@ -26,7 +26,7 @@ use crate::MessagePack;
 /// # Ok(())
 /// # }
 /// ```
-pub type Saga = catga_core::saga::Saga<MessagePack>;
+pub type Saga = catga_vocabulary::saga::Saga<MessagePack>;
 
 /// The scope of a handler that takes a [`Saga`].
-pub type Journalled = catga_core::Journalled<MessagePack>;
+pub type Journalled = catga_vocabulary::Journalled<MessagePack>;

@@ -5,7 +5,7 @@
 //! The features `sqlite` and `postgres` add the databases that store tables. For another database, implement
 //! [`TableBackend`] and [`TableStore`], and pass the backend to [`Builder::tables`](crate::Builder::tables).
 
-pub use catga_core::{
+pub use catga_vocabulary::{
     Cancelled, RowSet, SqlParams, Statement, TableBackend, TableCopies, TableError, TableFuture,
     TablePlace, TableQuery, TableStore,
 };

@@ -67,7 +67,7 @@
 mod reader;
 mod writer;
 
-use catga_core::Format;
+use catga_vocabulary::Format;
 use rmpv::Value;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -108,7 +108,7 @@ mod tests {
     use std::fmt::Debug;
     use std::net::{IpAddr, SocketAddr};
 
-    use catga_core::{Timestamp, read_back};
+    use catga_vocabulary::{Timestamp, read_back};
     use uuid::Uuid;
 
     use super::*;

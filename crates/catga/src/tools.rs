@@ -19,10 +19,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_cluster::{DataDir, Inspection};
-use catga_core::{Fault, FaultCode};
 use catga_host::{Disk, Files};
 use catga_journal::{ArchivedSegments, Backup, BackupError, Backups, DumpedEffect};
+use catga_raft::{DataDir, Inspection};
+use catga_vocabulary::{Fault, FaultCode};
 
 pub use self::doctor::{check_backups, doctor};
 pub use self::dump::dump;
@@ -43,8 +43,8 @@ pub use self::sagas::check_sagas;
 #[cfg(feature = "servers")]
 pub use self::servers::{lost_entries, restore_backup_to, restore_to, restore_to_on};
 pub use self::stopped::{back_up_stopped, back_up_stopped_on};
-pub use catga_cluster::RestoreError;
 pub use catga_journal::{FileReport, ParseWhichError, StoppedBackup, Which};
+pub use catga_raft::RestoreError;
 #[doc(hidden)]
 pub use catga_runtime::CHECK_VARIABLE;
 

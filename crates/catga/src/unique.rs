@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use catga_core::{Answer, EventMeta, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
+use catga_vocabulary::{Answer, EventMeta, Failure, Fault, IndexName, StreamKey, StreamName, Tx};
 
 /// A kind of value that must be unique, such as the e-mail addresses of users.
 ///

@@ -29,13 +29,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_cluster::{LinkState, PeerTransport, Peers, Secret};
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Environment, Host, TokioHost};
 use catga_postgres::Postgres;
+use catga_raft::{LinkState, PeerTransport, Peers, Secret};
 use catga_servers::{Port, Postgres as Server};
 use catga_tape::conformance::courier_suite;
 use catga_tape::{Address, CallError, Courier, CourierHandler, InstanceId, StoreError};
+use catga_vocabulary::NodeName;
 
 use self::backend::links::courier::transport_options;
 use self::backend::links::{LinkOptions, LinkTransport};

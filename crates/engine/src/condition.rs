@@ -1,4 +1,4 @@
-use catga_core::{Condition, Offset};
+use catga_vocabulary::{Condition, Offset};
 
 use crate::{EVENT_CONDITIONS, Engine, State};
 

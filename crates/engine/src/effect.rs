@@ -1,7 +1,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, Condition, MessageId, NewEvent, StreamName, Timestamp, TraceContext};
+use catga_vocabulary::{
+    AttemptId, Condition, MessageId, NewEvent, StreamName, Timestamp, TraceContext,
+};
 
 /// The first engine version whose histories keep more of the metadata than the correlation id.
 const KEEPS_METADATA: u32 = 4;

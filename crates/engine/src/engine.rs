@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::{MessageId, Offset, SessionId, Timestamp};
+use catga_vocabulary::{MessageId, Offset, SessionId, Timestamp};
 
 use crate::condition;
 use crate::keys::{KeyAlias, Keys};
@@ -42,7 +42,7 @@ pub const HIGHEST_ENGINE_VERSION: u32 = ENGINE_VERSION + cfg!(feature = "failpoi
 pub const KEYS_IN_STATE: u32 = 5;
 
 /// The first engine version that knows the last event of each name, for
-/// [`EventsQuiet`](catga_core::Condition::EventsQuiet). Before its activation, that condition never holds.
+/// [`EventsQuiet`](catga_vocabulary::Condition::EventsQuiet). Before its activation, that condition never holds.
 pub const EVENT_CONDITIONS: u32 = 8;
 
 /// The engine version of a journal that no node has raised yet.

@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use crate::{Effect, codec};
 

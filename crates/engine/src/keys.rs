@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::{MessageId, Offset};
+use catga_vocabulary::{MessageId, Offset};
 
 use crate::chunked::ChunkedQueue;
 use crate::sharded::ShardedMap;

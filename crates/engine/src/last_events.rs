@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use crate::hashing::FixedMap;
 

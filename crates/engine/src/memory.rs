@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, Offset, StreamName, Tag};
+use catga_vocabulary::{AttemptId, Offset, StreamName, Tag};
 
 use crate::packed::{NameList, NameMap};
 use crate::sharded::ShardedMap;

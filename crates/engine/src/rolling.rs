@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::{Offset, StreamName};
+use catga_vocabulary::{Offset, StreamName};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::{InvalidEffect, Verdict};

@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use crate::Limits;
 use crate::chunked::{ChunkIndex, ChunkedQueue};

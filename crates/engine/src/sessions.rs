@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use catga_core::{Offset, SessionId};
+use catga_vocabulary::{Offset, SessionId};
 
 use crate::Limits;
 use crate::session::Session;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, MessageId, Offset, StreamName, Tag};
+use catga_vocabulary::{AttemptId, MessageId, Offset, StreamName, Tag};
 
 use crate::IdempotencyKey;
 

@@ -1,4 +1,4 @@
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 /// The engine's decision on an effect, the same on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -38,9 +38,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{Method, StatusCode};
-use catga_core::FaultCode;
 use catga_monitor::{ClusterPerformance, Monitor, ServerFacts};
 use catga_runtime::MembershipError;
+use catga_vocabulary::FaultCode;
 
 pub(crate) use self::backup::BackupDirectory;
 pub(crate) use self::catalog::CatalogMessages;

@@ -2,8 +2,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-use catga_core::Fault;
 use catga_host::VariableError;
+use catga_vocabulary::Fault;
 
 use crate::AdminTokenError;
 

@@ -33,9 +33,9 @@ use axum::extract::Request;
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use axum::routing::Route as AxumRoute;
-use catga_core::Aggregate;
 use catga_host::BoxFuture;
 use catga_runtime::Node;
+use catga_vocabulary::Aggregate;
 use serde::Serialize;
 use tower::{Layer, Service};
 use utoipa::ToSchema;
@@ -63,7 +63,7 @@ use crate::{ReplySchema, Routable, Route, ShardAccess};
 ///
 /// # Example
 /// ```
-/// # use catga_core::{Command, Query};
+/// # use catga_vocabulary::{Command, Query};
 /// # use catga_http::{Routes, get, post};
 /// # use utoipa::ToSchema;
 /// # struct Order { order_id: String }
@@ -149,7 +149,7 @@ impl Routes {
     /// - Within `flatten`, `tag` or `untagged`, the server cannot correct a schema. A recursive type with such a part
     ///   needs `#[schema(no_recursion)]` on its recursive field, or the stack overflows at the start.
     /// - A `u64` has the format `int64`, although it may exceed that.
-    pub fn route<M: catga_core::Request + ToSchema>(
+    pub fn route<M: catga_vocabulary::Request + ToSchema>(
         mut self,
         path: &str,
         route: impl Routable<M, Reply: ReplySchema<impl Sized>>,
@@ -162,7 +162,7 @@ impl Routes {
     }
 
     /// Sets the function that determines the principal of a request from its headers. Layers find the principal
-    /// in the [context](catga_core::Context), and each principal has its own idempotency keys.
+    /// in the [context](catga_vocabulary::Context), and each principal has its own idempotency keys.
     ///
     /// Without this function, or if it returns `None`, a request has no principal. Such a request is served; use
     /// [`callers`](Self::callers) to reject it. As with callers, a form that a page of another origin sends with a
@@ -211,7 +211,7 @@ impl Routes {
     /// The routes require the [admin token](crate::Server::admin), like the other ones that read the history.
     ///
     /// ```
-    /// # use catga_core::Aggregate;
+    /// # use catga_vocabulary::Aggregate;
     /// # use catga_http::Routes;
     /// # fn routes<Order: Aggregate + serde::Serialize>() -> Routes {
     /// Routes::new("Shop").history::<Order>()

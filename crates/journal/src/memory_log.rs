@@ -1,7 +1,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NodeName};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 use parking_lot::Mutex;
 
 use crate::{

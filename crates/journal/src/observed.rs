@@ -2,7 +2,7 @@
 //! an effect only in builds with the feature `failpoints`.
 
 use bytes::Bytes;
-use catga_core::{NewEvent, NodeName, Offset};
+use catga_vocabulary::{NewEvent, NodeName, Offset};
 
 use crate::{Delivered, LogIndex};
 

@@ -51,8 +51,8 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use catga_core::Fault;
 use catga_host::{BoxFuture, Host, Task};
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 

@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use catga_core::NodeName;
 use catga_runtime::Unanswered;
+use catga_vocabulary::NodeName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{AbortOnDrop, BoxFuture};
 use catga_runtime::{MemberStatus, Node, Question, Questions, Responder, Unanswered};
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use serde::Serialize;

@@ -62,7 +62,10 @@ impl ClusterPerformance {
     ///
     /// # Errors
     /// `wrong-state` while another profile is running.
-    pub async fn start_profile(&self, seconds: u64) -> Result<LastProfile, catga_core::Fault> {
+    pub async fn start_profile(
+        &self,
+        seconds: u64,
+    ) -> Result<LastProfile, catga_vocabulary::Fault> {
         profile::start(&self.monitor, seconds).await
     }
 

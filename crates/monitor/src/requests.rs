@@ -6,8 +6,8 @@ pub(crate) mod route_health;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_runtime::{Finding, FindingCode, Node, Performance};
+use catga_vocabulary::Offset;
 
 use self::route_health::{RouteHealth, Step};
 use crate::NodeFinding;

@@ -5,8 +5,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, timeout};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::FutureExt;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};

@@ -2,9 +2,9 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 use catga_config::{PostgresSettings, SETTINGS};
-use catga_core::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use catga_host::{Environment, VariableError};
 use catga_tape::{Store, StoreError};
+use catga_vocabulary::{TableBackend, TableError, TableFuture, TablePlace, TableStore};
 use parking_lot::Mutex;
 
 use crate::location::{Location, names_server};

@@ -1,4 +1,4 @@
-use catga_core::TableError;
+use catga_vocabulary::TableError;
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 

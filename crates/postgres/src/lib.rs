@@ -1,6 +1,6 @@
 //! Catga in PostgreSQL: tables that all nodes share, the log of an application, and commands that transactions send.
 //!
-//! [`Postgres`] implements the port [`TableBackend`](catga_core::TableBackend), and opens the
+//! [`Postgres`] implements the port [`TableBackend`](catga_vocabulary::TableBackend), and opens the
 //! [`Store`](catga_tape::Store) of an application and the [`Registry`] of its processes. Programs use it through the
 //! feature `postgres` of the crate `catga`.
 //!

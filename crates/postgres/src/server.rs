@@ -13,8 +13,8 @@ mod wire;
 
 use std::sync::Arc;
 
-use catga_core::TableError;
 use catga_host::IoThread;
+use catga_vocabulary::TableError;
 use tokio::time::timeout;
 
 use self::connector::Connector;

@@ -1,4 +1,4 @@
-//! Tables that all nodes share, behind the port [`TableStore`](catga_core::TableStore).
+//! Tables that all nodes share, behind the port [`TableStore`](catga_vocabulary::TableStore).
 
 pub(crate) mod readers;
 pub(crate) mod store;

@@ -82,7 +82,7 @@ impl Applications {
     pub(crate) async fn unchecked_imports(
         &self,
         journal: &dyn catga_journal::Journal,
-    ) -> Result<Vec<String>, catga_core::Fault> {
+    ) -> Result<Vec<String>, catga_vocabulary::Fault> {
         let mut warnings = Vec::new();
         for import in &self.imports {
             if let Some(copier) = &import.copy {

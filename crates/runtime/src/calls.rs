@@ -36,8 +36,8 @@ mod span;
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode};
 
 pub(crate) use self::counts::CallCounts;
 pub(crate) use self::import_record::{HandOverRecord, ImportRecord};

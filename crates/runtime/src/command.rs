@@ -44,6 +44,7 @@ pub(crate) mod handled;
 pub(crate) mod hold;
 pub(crate) mod ids;
 pub(crate) mod indexes;
+pub(crate) mod jobs;
 pub(crate) mod leases;
 pub(crate) mod lineage;
 pub(crate) mod part;
@@ -52,18 +53,17 @@ pub(crate) mod payload_order;
 pub(crate) mod peer_effects;
 pub(crate) mod people;
 mod publish;
+pub(crate) mod read_models;
 pub(crate) mod releases;
 pub(crate) mod schemas;
 pub(crate) mod secrets;
-pub(crate) mod sends;
 pub(crate) mod stored;
 pub(crate) mod streams;
-pub(crate) mod views;
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use catga_core::{EncodedCommand, Fault, IndexName, PersonCipher, StagedSend};
 use catga_journal::FillLevel;
+use catga_vocabulary::{EncodedCommand, Fault, IndexName, PersonCipher, StagedSend};
 
 use self::admission::Admission;
 use self::balance::{Announcement, Balancer};
@@ -74,14 +74,14 @@ use self::commit::{Committer, Writes};
 use self::forward::Forwarder;
 use self::ids::MessageIds;
 use self::indexes::Indexes;
+use self::jobs::{SendCount, SendOrigin, StageSends};
 use self::pause_gate::PauseGate;
 use self::people::keys::PersonKeys;
+use self::read_models::AllViews;
 use self::releases::catalog::JournalCatalog;
 use self::releases::{Release, ReleaseGate, Releases};
 use self::secrets::Secrets;
-use self::sends::{SendCount, SendOrigin, StageSends};
 use self::streams::Streams;
-use self::views::AllViews;
 use crate::base::context::NodeContext;
 
 /// The components that one node needs to run commands. Each refers only to components that are listed above it, so they
@@ -93,7 +93,7 @@ pub(crate) struct Commands {
     pub(crate) sends: Arc<SendCount>,
     /// The names of the failure events that the subscribers of this program take. Set before any of them starts.
     pub(crate) taken_failures: OnceLock<Vec<&'static str>>,
-    pub(crate) served_statuses: sends::ServedStatuses,
+    pub(crate) served_statuses: jobs::ServedStatuses,
     pub(crate) clock: ClockCheck,
     pub(crate) balancer: Arc<Balancer>,
     pub(crate) forwarder: Arc<Forwarder>,
@@ -178,7 +178,7 @@ impl Commands {
             node,
             sends,
             taken_failures: OnceLock::new(),
-            served_statuses: sends::ServedStatuses::default(),
+            served_statuses: jobs::ServedStatuses::default(),
             balancer,
             forwarder,
             ids,

@@ -13,8 +13,8 @@ mod queue;
 
 use std::ops::ControlFlow;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode};
 
 use self::groups::Groups;
 pub use self::groups::LetterGroup;

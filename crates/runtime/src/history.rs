@@ -13,7 +13,7 @@ pub(crate) mod search;
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 /// The wait before a failed read of the history [is retried](is_retried_read).
 pub(crate) const HISTORY_RETRY_WAIT: Duration = Duration::from_millis(100);

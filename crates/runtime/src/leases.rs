@@ -41,9 +41,9 @@ mod turns;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::timeout;
 use catga_journal::FillLevel;
+use catga_vocabulary::Fault;
 use futures_util::future::join;
 
 pub use self::lease::Lease;

@@ -14,16 +14,16 @@ mod calls;
 mod command;
 mod dead_letters;
 mod history;
+mod jobs;
 mod leases;
 mod maintenance;
 mod node;
 mod outside;
+mod read_models;
 mod retry;
 mod sagas;
 mod scheduler;
-mod sends;
 mod subscribers;
-mod views;
 
 pub use applications::module_move::HandedOver;
 #[doc(hidden)]
@@ -53,11 +53,11 @@ pub use base::telemetry::{
     Contended, Contention, HotStream, NodeProfile, NotedCommand, NotedCommands, PollTimes,
 };
 pub use catga_config::Limits;
-pub use catga_core::Retry;
 pub use catga_journal::{
     Backup, BackupError, Backups, MemberState, MemberStatus, MembershipChange, MembershipError,
     PeerError,
 };
+pub use catga_vocabulary::Retry;
 #[doc(hidden)]
 pub use command::admission::check_key_retention;
 #[doc(hidden)]
@@ -76,6 +76,14 @@ pub use history::event_lines::{EventExport, EventImport, ImportProgress};
 #[doc(hidden)]
 pub use history::event_lines::{ExportedPage, ImportTarget};
 pub use history::events::{At, EventPage, Events, LiveEvents, PastState, StateError, StateHistory};
+#[doc(hidden)]
+pub use jobs::ServedState;
+#[doc(hidden)]
+pub use jobs::check_schedule;
+pub use jobs::schedules::{Schedule, ScheduleStatus};
+pub use jobs::{
+    Progress, ProgressReporter, SendFilter, SendSchedule, SendState, SendStatus, Sends,
+};
 pub use leases::request::LeaseRequest;
 pub use leases::singleton::SingletonResult;
 pub use leases::{Lease, LeaseStatus};
@@ -113,6 +121,8 @@ pub use node::route_keys::{EarlierRun, RecordedRequest, RouteKeys, SentRequest};
 pub use node::start::trial::Trial;
 pub use node::{Node, NodeHandle};
 pub use outside::{Breaker, Outside, OutsideError, Rate};
+pub use read_models::projections::view_store::ViewStore;
+pub use read_models::states::{List, States};
 #[doc(hidden)]
 pub use sagas::OpenSaga;
 #[doc(hidden)]
@@ -131,17 +141,7 @@ pub use sagas::{
     StepState, StepStatus,
 };
 pub use scheduler::listing::Listing;
-#[doc(hidden)]
-pub use sends::ServedState;
-#[doc(hidden)]
-pub use sends::check_schedule;
-pub use sends::schedules::{Schedule, ScheduleStatus};
-pub use sends::{
-    Progress, ProgressReporter, SendFilter, SendSchedule, SendState, SendStatus, Sends,
-};
 pub use subscribers::bridges::{EventSet, Inbox, MapError, Outbox};
 pub use subscribers::{CursorStore, OwnerlessSubscriber};
 #[doc(hidden)]
 pub use subscribers::{Delivered, EventReader};
-pub use views::projections::view_store::ViewStore;
-pub use views::states::{List, States};

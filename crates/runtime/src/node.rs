@@ -66,10 +66,10 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
 use catga_config::Settings;
-use catga_core::{
+use catga_host::{Host, Task, timeout};
+use catga_vocabulary::{
     Command, Contract, Event, Fault, Message, NodeName, Outcome, Position, Query, Registry,
 };
-use catga_host::{Host, Task, timeout};
 use futures_util::future::{Either, select};
 use parking_lot::Mutex;
 
@@ -87,20 +87,20 @@ use crate::base::metrics::Metrics;
 use crate::base::reads::Reads;
 use crate::command::forward::RemoteHandlers;
 use crate::command::peer_effects::PeerEffects;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 use crate::command::{Commands, Running};
 use crate::history::event_lines::PortableEvents;
 use crate::leases::Leases;
 use crate::maintenance::backups::BackupMaker;
 use crate::outside::Dependencies;
+use crate::read_models::copies::ViewCopies;
+use crate::read_models::indexes::Indexers;
+use crate::read_models::projections::Projections;
+use crate::read_models::states::DeclaredStates;
+use crate::read_models::tables::Tables;
+use crate::read_models::tables::watch::TableWatch;
 use crate::sagas::operators::outlines::SagaOutline;
 use crate::subscribers::Subscriptions;
-use crate::views::copies::ViewCopies;
-use crate::views::indexes::Indexers;
-use crate::views::projections::Projections;
-use crate::views::states::DeclaredStates;
-use crate::views::tables::Tables;
-use crate::views::tables::watch::TableWatch;
 use crate::{Asking, Client, ClusterView, Limits, Sending};
 
 /// A running node, to which commands, queries and events are sent.
@@ -264,7 +264,7 @@ impl Node {
 
         // If the caller is a handler, count the event as a side effect of that handler. Count it before it is
         // published, since it may take effect even if this future is dropped.
-        catga_core::count_side_effects(1);
+        catga_vocabulary::count_side_effects(1);
 
         if E::EPHEMERAL {
             let delivered = Reads::unwatched().scope(self.0.registry.publish(&event));
@@ -284,7 +284,7 @@ impl Node {
         self.0.commands.append(&event).await.inspect_err(|fault| {
             if fault.outcome() == Outcome::NotExecuted {
                 // The event is certainly not recorded, so it is no side effect after all.
-                catga_core::count_side_effects(-1);
+                catga_vocabulary::count_side_effects(-1);
             }
         })?;
 
@@ -422,4 +422,4 @@ impl Drop for NodeInner {
     }
 }
 
-catga_core::debug_struct!(Node, |node| name: node.0.context.name, position: node.position());
+catga_vocabulary::debug_struct!(Node, |node| name: node.0.context.name, position: node.position());

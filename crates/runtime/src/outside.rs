@@ -26,7 +26,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Retry;
+use catga_vocabulary::Retry;
 
 pub use self::breaker::Breaker;
 use self::dependency::{Concurrency, Dependency};

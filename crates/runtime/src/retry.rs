@@ -19,7 +19,7 @@ mod tests;
 use std::time::Duration;
 
 use catga_config::Limits;
-use catga_core::Retry;
+use catga_vocabulary::Retry;
 
 use crate::base::job_error::JobErrorKind;
 use crate::base::retry_hints::{Reason, RetryHints};

@@ -69,9 +69,9 @@ pub(crate) mod workers;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
-use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -198,4 +198,4 @@ impl Scheduler {
     }
 }
 
-catga_core::debug_struct!(Scheduler, |scheduler| node: scheduler.node.name);
+catga_vocabulary::debug_struct!(Scheduler, |scheduler| node: scheduler.node.name);

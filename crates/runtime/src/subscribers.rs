@@ -64,7 +64,7 @@ mod shutdown;
 mod subscription;
 mod subscriptions;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 pub(crate) use self::bridges::inbox::subscriber::is_settled;
 pub(crate) use self::cursors::durable_offset::{

@@ -1,7 +1,9 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use catga_core::{TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableStore};
+use catga_vocabulary::{
+    TableBackend, TableCopies, TableError, TableFuture, TablePlace, TableStore,
+};
 
 use crate::files::TableFiles;
 use crate::location::Location;

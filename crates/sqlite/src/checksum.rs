@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use catga_core::payload_hash;
+use catga_vocabulary::payload_hash;
 use parking_lot::Mutex;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::types::ValueRef;

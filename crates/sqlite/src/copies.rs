@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{TableCopies, TableError, TablePlace, TableStore};
+use catga_vocabulary::{TableCopies, TableError, TablePlace, TableStore};
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 
@@ -92,7 +92,7 @@ fn move_file(from: &Path, to: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::{Offset, TableBackend, TableFuture, rows};
+    use catga_vocabulary::{Offset, TableBackend, TableFuture, rows};
     use futures_util::FutureExt;
 
     use super::*;

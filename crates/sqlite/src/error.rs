@@ -1,4 +1,4 @@
-use catga_core::TableError;
+use catga_vocabulary::TableError;
 use rusqlite::{Error, ErrorCode};
 
 use crate::location::Location;

@@ -3,7 +3,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use catga_core::{TableError, TablePlace};
+use catga_vocabulary::{TableError, TablePlace};
 
 /// How long a former version is kept for a rollback, after both its last write and the creation of the current
 /// version.

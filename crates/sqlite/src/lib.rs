@@ -1,6 +1,6 @@
 //! The tables of Catga in SQLite: each node has a file of its own for each table, beside its journal.
 //!
-//! [`Sqlite`] implements the port [`TableBackend`](catga_core::TableBackend). Programs use it through the feature
+//! [`Sqlite`] implements the port [`TableBackend`](catga_vocabulary::TableBackend). Programs use it through the feature
 //! `sqlite` of the crate `catga`.
 
 mod backend;

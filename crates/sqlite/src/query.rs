@@ -1,4 +1,4 @@
-use catga_core::{Cancelled, RowSet, TableError, TableQuery};
+use catga_vocabulary::{Cancelled, RowSet, TableError, TableQuery};
 use rusqlite::{Connection, ErrorCode};
 
 use crate::error::{reason, statement_error};

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use catga_core::{Cancelled, TableError};
+use catga_vocabulary::{Cancelled, TableError};
 
 use crate::checksum;
 use crate::error::{damaged, store_error};

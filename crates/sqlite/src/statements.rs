@@ -1,6 +1,6 @@
 //! Runs the statements of folds. A transaction repeats a few texts thousands of times, so each is looked up once.
 
-use catga_core::Statement;
+use catga_vocabulary::Statement;
 use rusqlite::{CachedStatement, Connection, Result};
 
 use crate::values::{Placeholders, check_clock, check_storable};

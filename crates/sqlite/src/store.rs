@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::time::Duration;
 
-use catga_core::{
+use catga_vocabulary::{
     Cancelled, Offset, RowSet, Statement, TableError, TableFuture, TablePlace, TableQuery,
     TableStore,
 };

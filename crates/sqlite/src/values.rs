@@ -1,4 +1,4 @@
-use catga_core::{SqlValue, varying_sql};
+use catga_vocabulary::{SqlValue, varying_sql};
 use rusqlite::types::{Null, ValueRef};
 use rusqlite::{Error, Result, Statement};
 

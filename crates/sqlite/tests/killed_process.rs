@@ -6,10 +6,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use catga_core::{
+use catga_sqlite::Sqlite;
+use catga_vocabulary::{
     Cancelled, Offset, Rows, TableBackend, TableFuture, TablePlace, TableQuery, TableStore, rows,
 };
-use catga_sqlite::Sqlite;
 use futures_util::FutureExt;
 
 /// Set for the process that is killed: the directory of its table.

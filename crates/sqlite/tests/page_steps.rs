@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use catga_core::{
+use catga_sqlite::Sqlite;
+use catga_vocabulary::{
     Cancelled, Fault, FoldError, Offset, Page, Quarantined, ReadTable, RecordedEvent, RowSet, Rows,
     SqlValue, Statement, Table, TableBackend, TableFuture, TablePlace, TableProjection, TableQuery,
     TableStore,
 };
-use catga_sqlite::Sqlite;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use rusqlite::{Connection, StatementStatus};

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
-use catga_core::conformance::{TableHarness, statement_suite, table_suite};
-use catga_core::{
+use catga_sqlite::Sqlite;
+use catga_vocabulary::conformance::{TableHarness, statement_suite, table_suite};
+use catga_vocabulary::{
     Cancelled, Offset, RowSet, Rows, SqlValue, TableBackend, TableError, TableFuture, TablePlace,
     TableQuery, TableStore, Timestamp, ToSqlValue, rows,
 };
-use catga_sqlite::Sqlite;
 use futures_util::FutureExt;
 
 const SCHEMA: &str = "create table sales (sku text primary key, cents integer not null)";

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catga_core::{Fault, Offset};
 use catga_journal::{Applier, LogSnapshot, PendingSnapshot, Role};
+use catga_vocabulary::{Fault, Offset};
 use tokio::sync::mpsc;
 
 use crate::format::bookmark::Bookmark;

@@ -1,9 +1,9 @@
 //! Decides which records count. The result depends on the records alone, so all readers agree.
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_engine::MAX_ENTRY_BYTES;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::NodeName;
 
 use crate::Address;
 use crate::format::record::{Header, Point, Record, RecordKind};

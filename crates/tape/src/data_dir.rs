@@ -10,10 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::{Files, Host};
 use catga_journal::segment::{FileKind, SegmentError, read_whole, write_whole};
 use catga_journal::{Backups, DiskOptions, LockedFiles, LogIndex, WholeBackup};
+use catga_vocabulary::{Fault, FaultCode};
 
 use self::applied_point::{AfterAppliedPoint, AppliedPoint};
 pub(crate) use self::identity::Identity;

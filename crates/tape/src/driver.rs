@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::{AppendRejection, LogIndex};
+use catga_vocabulary::Fault;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 

@@ -1,6 +1,6 @@
 //! The faults that abort a start or stop a node.
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::format::record::RecordError;
 use crate::{Store, StoreError};

@@ -1,9 +1,9 @@
 //! Keeps a restore from ending a journal that runs, or that has commands which the backup lacks.
 
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_engine::{Effect, Entry, RecordedAnswer};
 use catga_host::timeout;
 use catga_journal::WholeBackup;
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 use futures_util::StreamExt;
 
 use crate::format::bookmark::Bookmark;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::{Backoff, BoxFuture, Host, timeout};
 use catga_journal::DiskOptions;
+use catga_vocabulary::Fault;
 use futures_util::StreamExt;
 
 use crate::format::genesis::{Genesis, PointerValue};

@@ -7,7 +7,7 @@
 //! ```
 //! use std::sync::Arc;
 //!
-//! use catga_core::{Fault, NodeName, Offset, ReadLevel};
+//! use catga_vocabulary::{Fault, NodeName, Offset, ReadLevel};
 //! use catga_host::Host;
 //! use catga_tape::{Options, simulated::Server};
 //!

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::{AbortOnDrop, BoxFuture, Host, timeout};
 use catga_journal::{
     AppendError, AppendRejection, Applier, Delivered, FillLevel, Guarantees, Leadership, Log,
     LogIndex, Survives,
 };
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_journal::{Delivered, Leadership, LogIndex, LogSnapshot, PendingSnapshot};
+use catga_vocabulary::Fault;
 use tokio::sync::oneshot;
 
 use crate::chain::ClaimReason;

@@ -13,11 +13,11 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_engine::MAX_ENTRY_BYTES;
 use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Journal, Replica, Survives};
+use catga_vocabulary::Fault;
 use futures_util::future::{join_all, maybe_done};
 
 use crate::format::genesis::{Genesis, PointerValue};

@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_journal::{Backups, CheckpointPace, FoundingGate, LogLimits, ReplicaOptions};
+use catga_vocabulary::NodeName;
 
 /// The options of a node whose log is on a tape.
 #[derive(Clone, Debug)]

@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::BoxFuture;
 use catga_journal::{FillLevel, MemberState, MemberStatus, MembershipError, PeerError};
+use catga_vocabulary::NodeName;
 
 use self::members::{Member, PROCESSES_MAX};
 use self::split::MESSAGES_MAX;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset};
 use catga_host::{BoxFuture, timeout};
 use catga_journal::LogIndex;
+use catga_vocabulary::{Fault, FaultCode, Offset};
 use futures_util::FutureExt;
 use futures_util::future::{Shared, WeakShared};
 use prost::Message;

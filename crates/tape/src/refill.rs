@@ -2,8 +2,8 @@
 //!
 //! Unlike a restore, this keeps the incarnation and loses nothing: the node reads the rest from the tape.
 
-use catga_core::{Fault, FaultCode};
 use catga_journal::{Backup, BackupError, Backups, Which, WholeBackup};
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::DataDir;
 use crate::format::bookmark::Bookmark;

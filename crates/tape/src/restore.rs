@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host};
 use catga_journal::{Backup, BackupError, Backups, WholeBackup};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::future::join_all;
 
 use crate::format::genesis::{Genesis, PointerValue};

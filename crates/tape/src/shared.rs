@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::Host;
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{Leadership, Role, Survives, Watermark};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, Semaphore, mpsc};
 

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::{Guarantees, Survives};
+use catga_vocabulary::NodeName;
 use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;

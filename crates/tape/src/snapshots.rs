@@ -7,8 +7,8 @@ mod receiver;
 mod sender;
 pub(crate) mod transfers;
 
-use catga_core::Fault;
 use catga_journal::LogSnapshot;
+use catga_vocabulary::Fault;
 use tokio::sync::oneshot;
 
 use crate::format::bookmark::Bookmark;

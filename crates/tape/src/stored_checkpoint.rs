@@ -9,10 +9,10 @@ pub(crate) mod load;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::{Files, timeout};
 use catga_journal::segment::SegmentError;
 use catga_journal::{Backup, BackupError, Backups, Objects};
+use catga_vocabulary::Fault;
 use futures_util::StreamExt;
 
 use crate::format::bookmark::Bookmark;

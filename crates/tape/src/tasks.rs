@@ -1,5 +1,5 @@
-use catga_core::Fault;
 use catga_host::{AbortOnDrop, BoxFuture, Host};
+use catga_vocabulary::Fault;
 use tokio::sync::oneshot;
 
 /// Runs `work` on a thread of its own, where it may wait for the disk. Dropping the future stops it.

@@ -20,8 +20,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::TraceContext;
 use catga_host::Environment;
+use catga_vocabulary::TraceContext;
 use opentelemetry_sdk::error::OTelSdkError;
 use opentelemetry_sdk::trace::{SpanData, SpanProcessor};
 

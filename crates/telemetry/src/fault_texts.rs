@@ -1,4 +1,4 @@
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 const WITHHELD: &str =
     "[withheld; RUST_LOG=info,catga_runtime::error_texts=trace shows such texts]";

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::TraceContext;
 use catga_host::Environment;
+use catga_vocabulary::TraceContext;
 
 use crate::Span;
 use crate::tracer::Notices;

@@ -2,8 +2,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, NodeName, TraceContext};
 use catga_host::Host;
+use catga_vocabulary::{Context, NodeName, TraceContext};
 
 use crate::budget::Budget;
 use crate::{Span, Tracer};

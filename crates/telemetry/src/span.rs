@@ -2,7 +2,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{NodeName, TraceContext};
+use catga_vocabulary::{NodeName, TraceContext};
 
 /// Longer texts in a span are truncated.
 pub(crate) const TEXT_BYTES_MAX: usize = 1024;

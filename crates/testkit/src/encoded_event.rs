@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Context, Message, MessageId, NewEvent, Offset, RecordedEvent, StreamEvent, Timestamp, Tx,
 };
 

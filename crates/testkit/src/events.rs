@@ -1,4 +1,4 @@
-use catga_core::StreamEvent;
+use catga_vocabulary::StreamEvent;
 
 use crate::encoded_event::EncodedEvent;
 

@@ -6,12 +6,12 @@ mod running;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
+use catga_runtime::IncidentRun;
+use catga_virtual_host::START;
+use catga_vocabulary::{
     Boundary, Context, MessageId, NewEvent, SessionId, Stream, StreamEvent, Timestamp,
     check_tenant_name, derive_uuid,
 };
-use catga_runtime::IncidentRun;
-use catga_virtual_host::START;
 use uuid::Uuid;
 
 use crate::encoded_event::{EncodedEvent, PayloadDecoders};
@@ -99,7 +99,7 @@ impl Given {
         self
     }
 
-    /// Adds an event that ends its stream, as [`Loaded::end`](catga_core::Loaded::end) does.
+    /// Adds an event that ends its stream, as [`Loaded::end`](catga_vocabulary::Loaded::end) does.
     ///
     /// ```
     /// # use catga::prelude::*;
@@ -124,7 +124,7 @@ impl Given {
         self.boundary(Boundary::End, event)
     }
 
-    /// Adds an event with which its stream begins again, as [`Loaded::begin_again`](catga_core::Loaded::begin_again)
+    /// Adds an event with which its stream begins again, as [`Loaded::begin_again`](catga_vocabulary::Loaded::begin_again)
     /// does.
     ///
     /// # Panics
@@ -159,7 +159,7 @@ impl Given {
         self
     }
 
-    /// Runs the command as the [occurrence](catga_core::Context::occurrence) of a schedule at `time`.
+    /// Runs the command as the [occurrence](catga_vocabulary::Context::occurrence) of a schedule at `time`.
     #[must_use]
     pub fn occurrence(mut self, time: Timestamp) -> Self {
         self.context.occurrence_ms = time.as_millis();
@@ -213,7 +213,7 @@ impl Given {
     }
 
     /// Makes the call one without a tenant in a program that has [tenants](Self::tenant), such as a webhook or the
-    /// sign-up of a guest. Its handler needs [`Tx::for_tenant`](catga_core::Tx::for_tenant).
+    /// sign-up of a guest. Its handler needs [`Tx::for_tenant`](catga_vocabulary::Tx::for_tenant).
     ///
     /// The events that are added later have no tenant either.
     #[must_use]

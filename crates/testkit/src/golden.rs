@@ -12,8 +12,8 @@ use std::env;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use catga_core::secret_fields::with_passwords;
-use catga_core::{
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{
     Aggregate, DeclaredContract, EventVisitor, Format, Projection, Request, StreamEvent,
     StreamPlace, TableProjection, Wire, encoded,
 };

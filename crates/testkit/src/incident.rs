@@ -5,8 +5,8 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Layer, Service};
 use catga_runtime::{Builder, Incident, IncidentRun, Memory};
+use catga_vocabulary::{Layer, Service};
 
 use crate::personal::NoCipher;
 use crate::{Given, VirtualHost, block_on};

@@ -1,11 +1,11 @@
 use std::sync::Arc;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Boundary, Condition, EventMeta, Fault, MessageId, NewEvent, Offset, Position, RecordedEvent,
     SessionId, Source, Staged, StagedPerson, StreamName, StreamSlice, Timestamp, is_of_blind_index,
     person_needs_tenant,
 };
-use catga_host::BoxFuture;
 
 use crate::personal::test_person;
 use crate::tenants::TenantRules;

@@ -1,7 +1,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{CipherError, Format, Person, PersonCipher, Personal, StreamKey, Wire, person_id};
+use catga_vocabulary::{
+    CipherError, Format, Person, PersonCipher, Personal, StreamKey, Wire, person_id,
+};
 
 /// Encrypts `value` for the person `id` as a handler under test does, for given or expected events.
 ///

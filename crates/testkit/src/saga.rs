@@ -12,8 +12,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{Command, DomainError, Format, Handle, Journalled, Service, StreamEvent};
 use catga_runtime::{Builder, CallOptions, SagaStatus, Wiring};
+use catga_vocabulary::{Command, DomainError, Format, Handle, Journalled, Service, StreamEvent};
 
 pub use self::end::SagaEnd;
 use self::faults::{FaultSearch, describe};

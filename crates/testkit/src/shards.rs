@@ -7,9 +7,9 @@ use std::sync::Arc;
 use catga_calls::{
     CallError, CallHandler, CallRequest, CallResponse, CallTransport, MemoryCalls, Serving,
 };
-use catga_core::Layer;
 use catga_host::{BoxFuture, Host};
 use catga_runtime::{Backend, Builder, Import, Node, Shards, StartError};
+use catga_vocabulary::Layer;
 use parking_lot::Mutex;
 
 /// One node for each shard, connected in memory. A method panics if no shard has its `number`.

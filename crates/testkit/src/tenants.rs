@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, Stream, StreamName, check_owner, needs_tenant};
 use catga_runtime::Builder;
+use catga_vocabulary::{Fault, Stream, StreamName, check_owner, needs_tenant};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TenantRules {

@@ -8,7 +8,7 @@ mod sends;
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
+use catga_vocabulary::{Answer, Condition, DomainError, Failure, NewEvent, Staged};
 
 use crate::given::Given;
 

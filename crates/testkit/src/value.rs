@@ -1,7 +1,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use catga_core::{DecodeError, Format};
+use catga_vocabulary::{DecodeError, Format};
 use serde::de::{Deserialize, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 use uuid::Uuid;

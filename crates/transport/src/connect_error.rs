@@ -28,7 +28,7 @@ impl ConnectError {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::NodeName;
+    use catga_vocabulary::NodeName;
 
     use super::*;
     use crate::{Peer, StoreId};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 use prost::Message;
 
 use crate::context::TransportContext;

@@ -2,9 +2,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Host};
 use catga_journal::PeerError;
+use catga_vocabulary::NodeName;
 use tokio::sync::watch;
 
 /// The id of a node. It is generated with the data directory, and never reused for another

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Host, TokioHost};
 use catga_transport::{
     Address, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId, Topic,
     TransportOptions,
 };
+use catga_vocabulary::NodeName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

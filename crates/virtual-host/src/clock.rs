@@ -1,4 +1,4 @@
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 /// The default time of a test: 2026-01-01T00:00:00Z.
 pub const START: Timestamp = Timestamp::from_millis(1_767_225_600_000);

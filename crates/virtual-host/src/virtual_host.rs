@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::Timestamp;
 use catga_host::{BoxFuture, Connection, Files, Host, Listener, Task, TokioHost};
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;

@@ -252,7 +252,7 @@ fn the_runner_reports_problems_of_the_machine_and_the_settings() {
         MachineCheck::new("room", Severity::Error, "full"),
     ];
     assert_eq!(disk_errors(&checks), "\nroom: full");
-    assert_eq!(warnings(&checks[..2], "WARN catga_cluster: no leader\n"), "");
+    assert_eq!(warnings(&checks[..2], "WARN catga_raft: no leader\n"), "");
     let line = "WARN catga::logging: ignoring LOG_FORMAT";
     assert_eq!(warnings(&checks[..3], line), format!("warning: open files: few\n\n{line}\n\n"));
 }

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use catga_core::Position;
+use catga_vocabulary::Position;
 
 use crate::journal::Fingerprint;
 use crate::{Action, History, Operation, Outcome};

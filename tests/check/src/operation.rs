@@ -1,4 +1,4 @@
-use catga_core::Position;
+use catga_vocabulary::Position;
 use serde::{Deserialize, Serialize};
 
 use crate::{Outcome, Rejection, Reply, ReturnedOrder};

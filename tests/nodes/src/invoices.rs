@@ -10,9 +10,9 @@ use catga::failures::{DeliveryFailed, SendFailed, SendFailure};
 use catga::prelude::*;
 use catga::resilience::Retry;
 use catga::{Builder, Context, SendOptions, SendState};
-use catga_core::CurrentCall;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
+use catga_vocabulary::CurrentCall;
 
 use crate::office::{HOUR, Refused, SECOND};
 

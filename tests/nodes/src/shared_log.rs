@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_journal::{
     AppendError, AppendRejection, Applier, Delivered, Guarantees, Leadership, Log, LogIndex,
     LogSnapshot, Role, Survives, Watermark,
 };
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 

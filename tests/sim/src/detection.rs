@@ -212,9 +212,9 @@ fn of_calls(bug: Failpoint) -> Option<&'static str> {
 pub(crate) fn run(options: &Options, out: &Path) -> Result<()> {
     let (mut detected, mut undetected) = (Vec::new(), Vec::new());
     // Raft never uses the log in a way that shows this bug; the log's own crash states detect it
-    // (`crates/cluster/tests/raft/log_crashes.rs`).
+    // (`crates/raft/tests/raft/log_crashes.rs`).
     let bugs = all().filter(|bug| *bug != Failpoint::VoteAroundAppends);
-    // About one seed in 200 shows it; `tests/nodes/tests/views/view_copies/backups.rs` always does.
+    // About one seed in 200 shows it; `tests/nodes/tests/read_models/view_copies/backups.rs` always does.
     let bugs = bugs.filter(|bug| *bug != Failpoint::OutdatedViewCopy);
     let scenario = [options.sagas, options.workload, options.applications];
     let scenario_of = |bug| [of_sagas(bug), of_workload(bug), of_calls(bug)].map(|it| it.is_some());

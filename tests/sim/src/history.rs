@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset};
 
 use crate::invariants::{Evaluations, check_created_once, check_next_version, check_offsets_rise};
 use crate::{Invariant, Violation};

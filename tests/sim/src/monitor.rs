@@ -1,10 +1,10 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use catga_core::{NewEvent, NodeName, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_journal::observed::{Observer, Probe, Threshold};
 use catga_journal::{Delivered as Entry, LogIndex};
+use catga_vocabulary::{NewEvent, NodeName, Offset};
 use parking_lot::Mutex;
 
 use crate::invariants::{

@@ -2,13 +2,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga_core::{Offset, ReadLevel};
 use catga_host::Host;
 use catga_journal::Journal;
 use catga_journal::failpoints::{self, Failpoint};
 use catga_journal::observed;
 use catga_testkit::disk::Counts;
 use catga_testkit::{Trace, VirtualHost};
+use catga_vocabulary::{Offset, ReadLevel};
 use fastrand::Rng;
 use tokio::sync::Mutex;
 

@@ -3,10 +3,10 @@ use std::sync::Arc;
 use catga::backend::{Backend, Parts};
 use catga::prelude::*;
 use catga::{StartError, Wiring};
-use catga_cluster::{DataOptions, SingleNode, SingleNodeLog, open_single_node};
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Replica;
+use catga_raft::{DataOptions, SingleNode, SingleNodeLog, open_single_node};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use crate::busy_stream::BusyStream;

@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug)]
 enum Choice<'a> {
     Program(&'a Target),
-    /// A folder of tests that is no program, such as `sends`, with the program that includes it as a module.
+    /// A folder of tests that is no program, such as `jobs`, with the program that includes it as a module.
     FolderIn(&'a Target),
     UnitTests(&'a Member),
 }
@@ -93,7 +93,7 @@ fn included_folder(line: &str) -> Option<&str> {
     line.strip_prefix("#[path = \"../")?.strip_suffix("/mod.rs\"]")
 }
 
-/// Returns true for `sends::keys::a_test` and the folder `sends`, but not for `calls::sends::a_test`.
+/// Returns true for `jobs::keys::a_test` and the folder `jobs`, but not for `calls::jobs::a_test`.
 fn is_in_folder(test: &str, folder: &str) -> bool {
     test.split_once("::").is_some_and(|(module, _)| module == folder)
 }
@@ -149,19 +149,19 @@ mod tests {
             assert_eq!(meaning(name), "crate catga-http");
         }
         assert_eq!(meaning("core"), "crate catga-vocabulary");
-        assert_eq!(meaning("sends"), "folder in sagas");
+        assert_eq!(meaning("jobs"), "folder in sagas");
         assert_eq!(meaning("calls"), "folder in applications");
         let refusal = meaning("nodes");
-        assert!(refusal.contains(" sends, "), "{refusal}");
+        assert!(refusal.contains(" jobs, "), "{refusal}");
         assert!(refusal.contains(" node, ") && refusal.contains("catga-runtime"), "{refusal}");
         Ok(())
     }
 
     #[test]
     fn a_folder_has_only_the_tests_of_its_own_module() {
-        assert!(is_in_folder("sends::keys::a_test", "sends"));
-        for test in ["calls::sends::a_test", "sends_and_steps::a_test", "sends"] {
-            assert!(!is_in_folder(test, "sends"), "{test}");
+        assert!(is_in_folder("jobs::keys::a_test", "jobs"));
+        for test in ["calls::jobs::a_test", "sends_and_steps::a_test", "jobs"] {
+            assert!(!is_in_folder(test, "jobs"), "{test}");
         }
     }
 

@@ -35,7 +35,7 @@ const QUICK: &[&str] = &[
     "raft",
     "sagas",
     "tape_log",
-    "views",
+    "read_models",
 ];
 
 /// The test programs of the adapters on their servers, and of a cluster of processes.

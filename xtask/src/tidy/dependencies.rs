@@ -140,14 +140,15 @@ mod tests {
 
     #[test]
     fn finding_has_the_line_of_the_dependency() {
-        let found = check(&[member("catga-vocabulary", "crates/core/Cargo.toml", "tokio")], RULES);
-        assert_eq!(found[0].place(), "crates/core/Cargo.toml:4");
+        let found =
+            check(&[member("catga-vocabulary", "crates/vocabulary/Cargo.toml", "tokio")], RULES);
+        assert_eq!(found[0].place(), "crates/vocabulary/Cargo.toml:4");
         assert_eq!(line_of("a", "[dependencies.b]\n[dependencies.a]"), 2);
     }
 
     #[test]
     fn renamed_dependency_is_checked_by_its_package_and_found_by_its_key() {
-        let mut http = member("catga-http", "crates/http/Cargo.toml", "catga-cluster");
+        let mut http = member("catga-http", "crates/http/Cargo.toml", "catga-raft");
         http.imports[0].package = "catga-raft".to_owned();
         let places: Vec<_> = check(&[http], RULES).iter().map(Finding::place).collect();
         assert_eq!(places, ["crates/http/Cargo.toml:4"]);

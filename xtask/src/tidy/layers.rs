@@ -17,14 +17,14 @@ const RUNTIME_LAYERS: &[&str] = &[
     "retry",
     "command",
     "history",
-    "views",
+    "read_models",
     "subscribers",
     "scheduler",
     "outside",
     "calls",
     "leases",
     "sagas",
-    "sends",
+    "jobs",
     "maintenance",
     "applications",
     "node",
@@ -32,8 +32,8 @@ const RUNTIME_LAYERS: &[&str] = &[
 ];
 
 /// The features that run jobs import none of [`READERS`], so that each group can change without the other.
-const JOBS: &[&str] = &["scheduler", "outside", "calls", "leases", "sagas", "sends"];
-const READERS: &[&str] = &["history", "views", "subscribers"];
+const JOBS: &[&str] = &["scheduler", "outside", "calls", "leases", "sagas", "jobs"];
+const READERS: &[&str] = &["history", "read_models", "subscribers"];
 
 /// The modules of the runtime that may import `node`, because they use a whole node as a program does. For example,
 /// an export sends the commands of another application to its node, and a singleton is given a `Node`.
@@ -151,20 +151,20 @@ mod tests {
 
     #[test]
     fn a_later_layer_is_found_by_its_path_and_by_its_public_names() {
-        assert_eq!(errors("views/a.rs", "use crate::scheduler::Scheduler;"), 1);
-        assert_eq!(errors("views.rs", "use crate::{Limits, Node, maintenance::a};"), 2);
+        assert_eq!(errors("read_models/a.rs", "use crate::scheduler::Scheduler;"), 1);
+        assert_eq!(errors("read_models.rs", "use crate::{Limits, Node, maintenance::a};"), 2);
         assert_eq!(errors("sagas/a/b.rs", "fn f() { g(crate::NodeHandle::new()) }"), 1);
     }
 
     #[test]
     fn the_scheduler_imports_no_kind_of_job() {
-        assert_eq!(errors("scheduler/a.rs", "use crate::{calls::a, sagas::b, sends::c};"), 3);
+        assert_eq!(errors("scheduler/a.rs", "use crate::{calls::a, sagas::b, jobs::c};"), 3);
     }
 
     #[test]
     fn jobs_import_no_readers() {
-        assert_eq!(errors("sagas/a.rs", "use crate::{command::a, views::b};"), 1);
-        assert_eq!(errors("maintenance/a.rs", "use crate::{sagas::a, views::b};"), 0);
+        assert_eq!(errors("sagas/a.rs", "use crate::{command::a, read_models::b};"), 1);
+        assert_eq!(errors("maintenance/a.rs", "use crate::{sagas::a, read_models::b};"), 0);
     }
 
     #[test]
@@ -177,7 +177,10 @@ mod tests {
 
     #[test]
     fn earlier_layers_comments_and_tests_are_allowed() {
-        assert_eq!(errors("views/a.rs", "use crate::{Limits, command::a, views::b};"), 0);
+        assert_eq!(
+            errors("read_models/a.rs", "use crate::{Limits, command::a, read_models::b};"),
+            0
+        );
         assert_eq!(errors("base/a.rs", "/// [`Node`](crate::Node)\npub(crate) fn f() {}"), 0);
         assert_eq!(errors("base/a.rs", "#[cfg(test)] mod tests { use crate::Node; }"), 0);
     }

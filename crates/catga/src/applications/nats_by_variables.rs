@@ -20,7 +20,9 @@ pub fn nats_by_variables(
     #[cfg(not(feature = "nats"))]
     {
         _ = (variables, caller, trusts_network);
-        Err(catga_core::Fault::invalid("this build has no `nats`: enable that feature of `catga`")
-            .into())
+        Err(catga_vocabulary::Fault::invalid(
+            "this build has no `nats`: enable that feature of `catga`",
+        )
+        .into())
     }
 }

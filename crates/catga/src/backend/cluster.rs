@@ -14,10 +14,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 #[cfg(feature = "tls")]
-use catga_cluster::Tls;
-use catga_cluster::{DataOptions, MemberOptions, Secret, SecretTooShort};
-use catga_core::{Layer, NodeName};
+use catga_raft::Tls;
+use catga_raft::{DataOptions, MemberOptions, Secret, SecretTooShort};
 use catga_runtime::{Backend, Backups, Builder, StartFault};
+use catga_vocabulary::{Layer, NodeName};
 
 use self::backend::invalid_option;
 use self::member_address::MemberAddress;

@@ -2,11 +2,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_cluster::{DataOptions, FoundingGate, open_single_node_with_gate};
-use catga_core::{Fault, Layer, NodeName};
 use catga_engine::{ENGINE_VERSION, HIGHEST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION};
 use catga_host::{Host, MachineNeeds, Severity};
+use catga_raft::{DataOptions, FoundingGate, open_single_node_with_gate};
 use catga_runtime::{Backend, Backups, Builder, Parts, StartFault};
+use catga_vocabulary::{Fault, Layer, NodeName};
 
 use super::backup_gate::BackupGate;
 
@@ -335,7 +335,7 @@ pub(crate) fn check_engine_version(max: u32, faults: &mut Vec<StartFault>) {
 }
 
 /// Adds the views and cursors in `dir` to `parts`.
-pub(crate) fn in_data_dir(parts: Parts, dir: &catga_cluster::DataDir) -> Parts {
+pub(crate) fn in_data_dir(parts: Parts, dir: &catga_raft::DataDir) -> Parts {
     parts
         .with_views(dir.files(), dir.views())
         .with_cursors(dir.files(), dir.subscribers())

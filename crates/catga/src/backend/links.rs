@@ -13,9 +13,9 @@ mod registration;
 
 use std::sync::Arc;
 
-use catga_cluster::{PeerTransport, Secret};
 use catga_host::Host;
 use catga_postgres::Postgres;
+use catga_raft::{PeerTransport, Secret};
 use catga_runtime::OpenListener;
 use catga_tape::{Address, StoreError};
 

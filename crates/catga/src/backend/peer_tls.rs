@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-#[cfg(feature = "tls")]
-use catga_cluster::Tls;
 use catga_config::{ClusterSettings, Setting};
+#[cfg(feature = "tls")]
+use catga_raft::Tls;
 
 /// The files with the CAs, the certificate and the key.
 pub(super) fn settings(cluster: &ClusterSettings) -> [&Setting<PathBuf>; 3] {

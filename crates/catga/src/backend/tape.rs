@@ -23,10 +23,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_config::{SETTINGS, Settings};
-use catga_core::Layer;
 use catga_host::{Environment, VariableError};
 use catga_runtime::{Backend, Backups, Builder, Limits};
 use catga_tape::{Courier, Store};
+use catga_vocabulary::Layer;
 
 #[cfg(feature = "nats")]
 pub use self::nats::{JournalStore, Nats};
@@ -132,7 +132,7 @@ impl Servers {
             _ => None::<Self>,
         };
         let why = || format!("this build has no `{kind}`: enable that feature of `catga`");
-        let servers = servers.ok_or_else(|| catga_core::Fault::invalid(why()))?;
+        let servers = servers.ok_or_else(|| catga_vocabulary::Fault::invalid(why()))?;
         Ok(Self { settings, ..servers })
     }
 

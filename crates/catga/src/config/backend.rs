@@ -1,8 +1,8 @@
 //! Applies the backend settings, which may also select the backend.
 
 use catga_config::{AnySetting, Config};
-use catga_core::NodeName;
 use catga_runtime::{AnyBackend, Memory, Overridable, StartFault};
+use catga_vocabulary::NodeName;
 
 use crate::{Cluster, DataDir};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use catga_config::Settings;
-use catga_core::{Fault, NodeName};
 use catga_host::Host;
 use catga_http::{StartupListener, setting_faults};
 use catga_runtime::{AnyBackend, Backend, Backups, Limits, Memory, Overridable, Parts, StartFault};
+use catga_vocabulary::{Fault, NodeName};
 
 pub(super) fn apply(settings: &Arc<Settings>, node: &mut Overridable) {
     // Only a warning: the program may run no server, or its own server with the same variables.

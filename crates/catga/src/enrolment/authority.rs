@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use catga_cluster::{certificates_in, read_pem};
+use catga_raft::{certificates_in, read_pem};
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair,
     PublicKeyData, SanType, date_time_ymd,

@@ -1,6 +1,6 @@
 //! Verifies node certificates, when they are signed and when they are received, as peers do.
 
-use catga_cluster::certificates_in;
+use catga_raft::certificates_in;
 use rcgen::{PKCS_ED25519, PublicKeyData, SignatureAlgorithm};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use sha2::{Digest, Sha256};

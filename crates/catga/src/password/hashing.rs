@@ -1,7 +1,7 @@
 //! Hashes a password with Argon2id, and compares one with such a hash.
 
 use argon2::{Argon2, PasswordHasher, PasswordVerifier};
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 use tokio::sync::Semaphore;
 use unicode_normalization::UnicodeNormalization;
 

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::{Disk, Host, TokioHost};
 use catga_journal::{Backups, Which};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 
 /// A restored backup.
 pub(super) struct PrivateCopy {

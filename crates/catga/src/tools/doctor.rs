@@ -40,7 +40,7 @@ where
     if let Some(cluster) = cluster.filter(|_| checks.is_empty()) {
         checks.extend(cluster.check_start(&host).await);
     }
-    if let Err(error) = catga_cluster::DataDir::check_access(&needs.data_dir) {
+    if let Err(error) = catga_raft::DataDir::check_access(&needs.data_dir) {
         checks.push(MachineCheck::new("data directory", Severity::Error, error.to_string()));
     }
     if let Some(machine) = host.check_machine(needs) {

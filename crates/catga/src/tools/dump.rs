@@ -2,11 +2,11 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{RecordedEvent, TraceContext};
 use catga_engine::{Metadata, RecordedAnswer};
 use catga_host::{Disk, Files};
 use catga_journal::DumpedEffect;
 use catga_runtime::payload_json;
+use catga_vocabulary::{RecordedEvent, TraceContext};
 use serde_json::{Value, json};
 
 use crate::Error;

@@ -15,9 +15,9 @@ mod without_ended;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, RecordedEvent};
 use catga_host::{Disk, Files};
 use catga_journal::{DumpedEffect, Which};
+use catga_vocabulary::{Fault, FaultCode, RecordedEvent};
 
 pub use self::check::{CheckedEvents, EventCheck, UnreadableEvent, check_events};
 pub use self::readers::EventReaders;

@@ -5,10 +5,10 @@ mod request;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use catga_core::{Layer, key_text};
 use catga_host::BoxFuture;
 use catga_journal::Which;
 use catga_runtime::{AnyBackend, Backend, Builder, Trial};
+use catga_vocabulary::{Layer, key_text};
 use serde::{Deserialize, Serialize};
 
 pub use self::request::CheckRequest;

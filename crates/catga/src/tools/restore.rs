@@ -2,10 +2,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_cluster::RestoreError;
-use catga_core::{NodeName, Position};
 use catga_host::{Host, TokioHost};
 use catga_journal::{Backup, BackupError, Backups, Which, WholeBackup};
+use catga_raft::RestoreError;
+use catga_vocabulary::{NodeName, Position};
 
 /// The result of a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Restored {
         let erased_people: Vec<_> = verified
             .erased_people()?
             .ids()
-            .map(|id| catga_core::person_record(id).key().into_owned())
+            .map(|id| catga_vocabulary::person_record(id).key().into_owned())
             .collect();
         let other_journal_backups = verified.of_other_journals().to_vec();
         tracing::info!(
@@ -134,7 +134,7 @@ async fn restore_node(
         .and_then(|()| check_target(backups.dir(), into))
         .map_err(|source| RestoreError::Machine { dir: into.to_owned(), source })?;
     let verified = backups.whole(&host.files(), which)?;
-    let identity = catga_cluster::restore(host, &verified, into, &name).await?;
+    let identity = catga_raft::restore(host, &verified, into, &name).await?;
     Ok(Restored::new(&verified, identity.name, identity.incarnation)?)
 }
 

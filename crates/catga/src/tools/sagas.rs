@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use catga_core::Layer;
 use catga_journal::Which;
 use catga_runtime::{Backend, Builder, Rehearsal};
+use catga_vocabulary::Layer;
 
 use super::copy::PrivateCopy;
 use crate::OnDisk;

@@ -4,11 +4,11 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, NewEvent, NodeName};
 use catga_engine::{Effect, Entry};
 use catga_host::{Disk, Files, Host, TokioHost};
 use catga_journal::{Backups, Which};
 use catga_runtime::payload_json;
+use catga_vocabulary::{Fault, FaultCode, NewEvent, NodeName};
 use serde_json::{Value, json};
 
 use super::Restored;

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::{Host, TokioHost};
 use catga_journal::{Backup, Backups, StoppedBackup};
+use catga_vocabulary::Fault;
 
 /// Adds all that the stopped node in the data directory `dir` has to `into`, with its views and erasures. Returns the
 /// backup to restore. `dir` stays unchanged, and may be read-only.

@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
+use catga_vocabulary::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::bytes::ByteReader;

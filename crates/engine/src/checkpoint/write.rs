@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::{AttemptId, MessageId};
+use catga_vocabulary::{AttemptId, MessageId};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::bytes::ByteWriter;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_vocabulary::{
     AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Tag, Timestamp,
     TraceContext,
 };

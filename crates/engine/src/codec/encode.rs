@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, Condition, MessageId, NewEvent, Offset, TraceContext};
+use catga_vocabulary::{AttemptId, Condition, MessageId, NewEvent, Offset, TraceContext};
 
 use super::layout;
 use super::message::MessageWriter;

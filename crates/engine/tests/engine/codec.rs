@@ -1,11 +1,11 @@
 //! Entries and checkpoints round-trip, and malformed bytes are errors.
 
 use bytes::Bytes;
-use catga_core::{AttemptId, NewEvent};
 use catga_engine::{
     Applied, DecodeEntryError, Directive, Effect, Engine, Entry, Limits, MAX_ENTRY_BYTES,
     MAX_ENTRY_EFFECTS, MemoryState, RecordedAnswer, RestoreError,
 };
+use catga_vocabulary::{AttemptId, NewEvent};
 use proptest::prelude::*;
 use prost::Message;
 

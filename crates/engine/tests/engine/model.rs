@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Offset, SessionId};
 use catga_engine::{
     Applied, Directive, Effect, Engine, Entry, Limits, Lookup, MemoryState, State, Verdict,
 };
+use catga_vocabulary::{Offset, SessionId};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;

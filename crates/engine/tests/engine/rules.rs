@@ -3,11 +3,11 @@
 mod last_events;
 mod sessions;
 
-use catga_core::{Condition, Offset, SessionId};
 use catga_engine::{
     ApplyError, Directive, Effect, Engine, Entry, HIGHEST_ENGINE_VERSION, Limits, Lookup,
     MemoryState, RecordedAnswer, State,
 };
+use catga_vocabulary::{Condition, Offset, SessionId};
 
 use crate::support::{
     Bench, EXPIRED, MISMATCH, VERSION, attempt, conflict, counted, duplicate, effect, event, id,

@@ -7,12 +7,12 @@ pub(crate) mod wire;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
-    AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Tag, Timestamp,
-};
 use catga_engine::{
     Applied, Directive, Effect, Engine, Entry, IdempotencyKey, InvalidEffect, Limits, MemoryState,
     RecordWrite, Verdict,
+};
+use catga_vocabulary::{
+    AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Tag, Timestamp,
 };
 
 /// An engine with the result of its last entry.

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::{Backup, BackupError, Backups, FindingCode, Node};
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 use serde::Serialize;
 

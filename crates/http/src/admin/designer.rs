@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod schemas;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 use serde_json::Value;
 
 use super::request::{AdminRequest, AdminRoute, Answer, found};

@@ -21,10 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
-use catga_core::{Fault, Offset, Position, StreamName};
 use catga_host::timeout;
 use catga_monitor::CauseTrees;
 use catga_runtime::{Events, HistoryCursor, Node};
+use catga_vocabulary::{Fault, Offset, Position, StreamName};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::aggregates::Aggregates;

@@ -2,8 +2,8 @@
 
 use axum::http::header;
 use axum::response::IntoResponse;
-use catga_core::{FaultCode, Position, RecordedEvent};
 use catga_runtime::{Incident, IncidentRun, Node, StateError};
+use catga_vocabulary::{FaultCode, Position, RecordedEvent};
 
 use super::history::names::stream_named;
 use super::history::parameters::Parameters;

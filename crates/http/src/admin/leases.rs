@@ -1,7 +1,7 @@
 //! Lists the leases.
 
-use catga_core::Timestamp;
 use catga_runtime::LeaseStatus;
+use catga_vocabulary::Timestamp;
 use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, found, page};

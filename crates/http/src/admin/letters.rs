@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use axum::http::{Method, StatusCode};
 use axum::response::IntoResponse;
-use catga_core::{Fault, FaultCode, Timestamp};
 use catga_runtime::{Letter, LetterGroup, LetterKind, Letters, Node};
+use catga_vocabulary::{Fault, FaultCode, Timestamp};
 use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, FROM, LIMIT, found, page};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};

@@ -1,8 +1,8 @@
 //! Pauses, resumes and runs schedules, subscribers and sends.
 
 use axum::http::Method;
-use catga_core::{Fault, FaultCode};
 use catga_runtime::{Pausable, Pause};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use super::sends;

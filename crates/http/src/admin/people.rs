@@ -1,5 +1,5 @@
 use axum::http::{Method, StatusCode};
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, acting_for, done, found};

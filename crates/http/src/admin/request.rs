@@ -7,9 +7,9 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use catga_core::{Context, CurrentCall, Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::Node;
+use catga_vocabulary::{Context, CurrentCall, Fault, FaultCode};
 use serde::Serialize;
 
 use super::AdminState;

@@ -5,8 +5,8 @@ mod list;
 mod schemas;
 
 use axum::http::Method;
-use catga_core::{Fault, FaultCode};
 use catga_runtime::SagaHandle;
+use catga_vocabulary::{Fault, FaultCode};
 use serde::de::IgnoredAny;
 
 use super::history::parameters::Parameters;

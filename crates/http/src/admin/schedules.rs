@@ -1,8 +1,8 @@
 //! Lists schedules, and removes those of former releases.
 
 use axum::http::Method;
-use catga_core::Timestamp;
 use catga_runtime::ScheduleStatus;
+use catga_vocabulary::Timestamp;
 use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use axum::http::Method;
-use catga_core::{Fault, FaultCode, Timestamp, owned_name};
 use catga_runtime::{Node, Progress, SagaName, SendFilter, SendStatus};
+use catga_vocabulary::{Fault, FaultCode, Timestamp, owned_name};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,10 +1,10 @@
 //! Lists subscribers, gets paused ones going, and removes or hands over those of former releases.
 
 use axum::http::Method;
-use catga_core::{Each, Fault, FaultCode};
 use catga_runtime::{
     FindingCode, HistoryCursor, OwnerlessSubscriber, Pausable, SubscriberState, SubscriberStatus,
 };
+use catga_vocabulary::{Each, Fault, FaultCode};
 use serde::Serialize;
 use serde_json::json;
 

@@ -12,8 +12,8 @@ use axum::http::header::{CACHE_CONTROL, HOST, USER_AGENT};
 use axum::http::{Method, Request, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::any;
-use catga_core::CatchPanic;
 use catga_host::{Host, timeout};
+use catga_vocabulary::CatchPanic;
 use tower::ServiceExt;
 
 use crate::base::handler::handler;

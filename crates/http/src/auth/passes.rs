@@ -15,8 +15,8 @@ mod role;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
-use catga_core::{Fault, Timestamp};
 use catga_runtime::{Node, PassRecord, PassRecords};
+use catga_vocabulary::{Fault, Timestamp};
 use parking_lot::Mutex;
 use serde::Serialize;
 use sha2::{Digest, Sha256};

@@ -1,7 +1,7 @@
 //! The random secret of a session or a link, of which a program stores only the hash.
 
-use catga_core::Fault;
-use catga_core::secret_fields::serialize_password;
+use catga_vocabulary::Fault;
+use catga_vocabulary::secret_fields::serialize_password;
 use serde::{Deserialize, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use utoipa::ToSchema;

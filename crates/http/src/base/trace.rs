@@ -2,8 +2,8 @@
 
 use axum::extract::Request;
 use axum::http::HeaderMap;
-use catga_core::TraceContext;
 use catga_host::Host;
+use catga_vocabulary::TraceContext;
 
 /// The extension with the parent of all that the handler does.
 #[derive(Clone, Copy)]

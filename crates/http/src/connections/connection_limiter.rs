@@ -7,8 +7,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
-use catga_core::{Fault, FaultCode};
 use catga_host::Host;
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 

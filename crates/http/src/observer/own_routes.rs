@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
-use catga_core::{Context, CurrentCall};
+use catga_vocabulary::{Context, CurrentCall};
 
 use super::Observer;
 use crate::base::middleware::Next;

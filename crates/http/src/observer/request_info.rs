@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
-use catga_core::{Context, MessageId};
+use catga_vocabulary::{Context, MessageId};
 
 use super::ACCESS;
 use super::pending::PATIENCE;

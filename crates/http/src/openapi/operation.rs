@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Method;
-use catga_core::{DomainError, RejectionKind};
 use catga_runtime::{Inventory, Node, check_key_retention};
+use catga_vocabulary::{DomainError, RejectionKind};
 use utoipa::ToSchema;
 
 use crate::auth::access::Policy;
@@ -117,7 +117,7 @@ struct MessageType {
 impl Operation {
     pub(crate) fn of<M>(path: &str, route: &RouteOptions, reply_source: SchemaSource) -> Self
     where
-        M: catga_core::Request + ToSchema,
+        M: catga_vocabulary::Request + ToSchema,
     {
         let message = MessageType {
             name: M::NAME,

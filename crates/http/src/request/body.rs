@@ -4,9 +4,9 @@ use axum::body::Body;
 use axum::http::header::CONTENT_LENGTH;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use bytes::{Bytes, BytesMut};
-use catga_core::FaultCode;
 use catga_host::timeout;
 use catga_runtime::Node;
+use catga_vocabulary::FaultCode;
 use http_body_util::BodyExt;
 
 use crate::response::problem::Problem;

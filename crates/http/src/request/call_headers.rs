@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
-use catga_core::{Context, Fault, ReadLevel, TraceContext};
+use catga_vocabulary::{Context, Fault, ReadLevel, TraceContext};
 
 use self::prefer::WaitPreference;
 use crate::base::invalid::Invalid;

@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 use flate2::bufread::{DeflateDecoder, GzDecoder, ZlibDecoder};
 
 use crate::response::problem::{CODINGS, Problem, UNSUPPORTED_CODING};

@@ -8,8 +8,8 @@ mod whole_numbers;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
-use catga_core::{Decryption, FieldFaults};
 use catga_host::without_mark;
+use catga_vocabulary::{Decryption, FieldFaults};
 use serde::de::IgnoredAny;
 use serde_json::Error;
 
@@ -291,7 +291,7 @@ fn missing_field(reason: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::{DecodeError, EncodeError, Format, Message};
+    use catga_vocabulary::{DecodeError, EncodeError, Format, Message};
     use serde::de::DeserializeOwned;
     use serde::{Deserialize, Serialize};
 

@@ -3,9 +3,9 @@
 use axum::http::header::LINK;
 use axum::http::{HeaderValue, Uri};
 use axum::response::Response;
-pub(crate) use catga_core::page::{LIMIT, LIMIT_MAX};
-use catga_core::page::{PAGED, TWO_WAY_PAGED};
-pub use catga_core::{Page, Paged, TwoWayPaged};
+pub(crate) use catga_vocabulary::page::{LIMIT, LIMIT_MAX};
+use catga_vocabulary::page::{PAGED, TWO_WAY_PAGED};
+pub use catga_vocabulary::{Page, Paged, TwoWayPaged};
 use serde::Deserialize;
 
 /// The most bytes of the cursors in the links. By default, nginx refuses a response whose headers together exceed 4 KiB.

@@ -12,8 +12,8 @@ use axum::http::header::{
 };
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use catga_core::{Context, DomainError, Failure, Fault, FaultCode, Outcome, RejectionKind};
 use catga_telemetry::FaultTexts;
+use catga_vocabulary::{Context, DomainError, Failure, Fault, FaultCode, Outcome, RejectionKind};
 use serde::Serialize;
 
 use crate::base::invalid::Invalid;

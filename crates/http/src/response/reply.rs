@@ -5,7 +5,7 @@ use axum::body::{Body, Bytes};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
-use catga_core::{Fault, Position};
+use catga_vocabulary::{Fault, Position};
 use serde::Serialize;
 
 /// A session token.
@@ -126,7 +126,7 @@ pub(crate) fn set_position(response: &mut Response, position: Position) {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::Offset;
+    use catga_vocabulary::Offset;
 
     use super::*;
 

@@ -5,7 +5,7 @@ use axum::http::HeaderValue;
 use axum::http::header::RETRY_AFTER;
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use serde::Serialize;
 
 use crate::base::forwarded_prefix::add_forwarded_prefix;

@@ -4,7 +4,7 @@ use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::header::RETRY_AFTER;
 use axum::response::Response;
-use catga_core::SideEffects;
+use catga_vocabulary::SideEffects;
 
 use crate::Problem;
 use crate::base::middleware::Next;

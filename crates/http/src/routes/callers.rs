@@ -49,7 +49,7 @@ impl Routes {
     /// needs a preflight: JSON as its type, `Authorization` or `X-API-Key`.
     ///
     /// ```
-    /// # use catga_core::{Command, Query};
+    /// # use catga_vocabulary::{Command, Query};
     /// # use catga_http::{ApiKeys, ApiKeysError, Routes, get, post};
     /// # use utoipa::ToSchema;
     /// # fn routes<ShipOrder, GetOrder, GetCatalogue>() -> Result<Routes, ApiKeysError>
@@ -127,7 +127,7 @@ impl Routes {
     /// It does not cover the handlers of [`merge`](Self::merge) or the calls of [`exports`](Self::exports).
     ///
     /// ```
-    /// # use catga_core::Query;
+    /// # use catga_vocabulary::Query;
     /// # use catga_http::{Authenticator, Routes, get};
     /// # fn routes<List: Query<Reply = String> + utoipa::ToSchema>(log_in: impl Authenticator) -> Routes {
     /// let of_any = get::<List>().any_tenant().needs("support").operation("ListOf");

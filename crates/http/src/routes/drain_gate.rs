@@ -7,7 +7,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::Route;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::future::Either;
 use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;

@@ -23,11 +23,11 @@ use axum::http::header::ETAG;
 use axum::http::request::Parts;
 use axum::http::{Extensions, HeaderValue, Method, StatusCode, Uri};
 use axum::response::Response;
-use catga_core::key_owners::{GUEST, OF_CLIENT};
-use catga_core::{
+use catga_runtime::RouteKeys;
+use catga_vocabulary::key_owners::{GUEST, OF_CLIENT};
+use catga_vocabulary::{
     CatchPanic, CurrentCall, Decryption, Failure, Fault, FaultCode, Outcome, Report, SideEffects,
 };
-use catga_runtime::RouteKeys;
 
 use self::call_error::CallError;
 pub(crate) use self::cookie::call_with_cookie;

@@ -11,9 +11,11 @@ use axum::http::header::VARY;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use catga_core::{Context, Fault, FaultCode, Offset, Position, ReadLevel, StreamName, ViewSet};
 use catga_host::BoxFuture;
 use catga_runtime::{EventPage, Events, HistoryCursor, LiveEvents, Node, read_locally};
+use catga_vocabulary::{
+    Context, Fault, FaultCode, Offset, Position, ReadLevel, StreamName, ViewSet,
+};
 use futures_util::stream::unfold;
 
 pub(crate) use self::event_json::EventWriters;

@@ -2,7 +2,7 @@
 
 use axum::http::Method;
 use axum::routing::MethodRouter;
-use catga_core::{Aggregate, KeyKind, Query};
+use catga_vocabulary::{Aggregate, KeyKind, Query};
 use utoipa::ToSchema;
 
 use super::policy_faults::policy_faults;
@@ -68,7 +68,7 @@ impl Routes {
     /// earlier dead letter lacks events too. The query's fields must have the types of the stream's key.
     ///
     /// ```
-    /// # use catga_core::{Aggregate, Query};
+    /// # use catga_vocabulary::{Aggregate, Query};
     /// # use catga_http::{Routes, get};
     /// # fn routes<Order: Aggregate, GetRole: Query<Reply = String> + utoipa::ToSchema>() -> Routes {
     /// let role = get::<GetRole>().caller_is("user");

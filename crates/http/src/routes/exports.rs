@@ -11,8 +11,8 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use catga_calls::{CallRequest, CallResponse, Roster, check_message};
-use catga_core::{Fault, FaultCode};
 use catga_runtime::Node;
+use catga_vocabulary::{Fault, FaultCode};
 use percent_encoding::percent_decode_str;
 
 use super::{Assembly, Routes};

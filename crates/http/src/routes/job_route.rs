@@ -8,11 +8,11 @@ use std::borrow::Cow;
 use std::marker::PhantomData;
 
 use axum::http::Method;
-use catga_core::{
+use catga_runtime::Node;
+use catga_vocabulary::{
     Command, Context, CurrentCall, Fault, FaultCode, Message, NoError, Query, QueryKind, Request,
     StreamKey,
 };
-use catga_runtime::Node;
 use serde::{Deserialize, Serialize};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -38,7 +38,7 @@ use crate::{JobStatus, Route};
 ///
 /// ```
 /// # use catga_http::{Routes, job_status};
-/// # fn routes<Export: catga_core::Command<Reply = String>>() -> Routes {
+/// # fn routes<Export: catga_vocabulary::Command<Reply = String>>() -> Routes {
 /// // For `tx.send(export).named(&("export", id)).keep_status(day)`.
 /// Routes::new("Shop").route("/exports/{id}", job_status::<Export>(&("export", "{id}")))
 /// # }

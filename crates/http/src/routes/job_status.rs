@@ -1,7 +1,7 @@
 //! The status of a job as a client gets it, with its schema.
 
-use catga_core::DomainError;
 use catga_runtime::{Progress, SendState};
+use catga_vocabulary::DomainError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

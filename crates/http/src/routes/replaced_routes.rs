@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use axum::extract::{MatchedPath, Request};
 use axum::response::Response;
-use catga_core::Context;
 use catga_runtime::{Node, RouteKeys};
+use catga_vocabulary::Context;
 
 use crate::Problem;
 use crate::base::middleware::Next;

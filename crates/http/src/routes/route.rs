@@ -2,7 +2,7 @@ use std::fmt;
 use std::time::Duration;
 
 use axum::http::Method;
-use catga_core::{Command, Query};
+use catga_vocabulary::{Command, Query};
 
 use crate::auth::session_cookie::CookieChange;
 use crate::openapi::operation::RouteOptions;
@@ -29,7 +29,7 @@ use crate::{Rate, ReplySchema, SessionCookie};
 /// let routes = Routes::new("Shop").route("/orders", place);
 /// ```
 #[must_use = "a route does nothing before it is given to `Routes::route`"]
-pub struct Route<M: catga_core::Request> {
+pub struct Route<M: catga_vocabulary::Request> {
     pub(crate) options: RouteOptions,
     pub(crate) typed: Typed<M>,
 }
@@ -38,19 +38,19 @@ pub struct Route<M: catga_core::Request> {
 ///
 /// [`Routes::route`](crate::Routes::route) names this trait so that the compiler infers the kind of the
 /// [`ReplySchema`]. A type parameter for that kind would have to be written in each `route::<M>(…)`.
-pub trait Routable<M: catga_core::Request>: Into<Route<M>> {
+pub trait Routable<M: catga_vocabulary::Request>: Into<Route<M>> {
     /// The reply of `M`.
     type Reply;
 }
 
-impl<M: catga_core::Request> Routable<M> for Route<M> {
+impl<M: catga_vocabulary::Request> Routable<M> for Route<M> {
     type Reply = M::Reply;
 }
 
 /// Describes the reply of a route.
 pub(super) fn reply_source<M, R, Kind>(_route: &R) -> SchemaSource
 where
-    M: catga_core::Request,
+    M: catga_vocabulary::Request,
     R: Routable<M, Reply: ReplySchema<Kind>>,
 {
     R::Reply::SCHEMA_SOURCE
@@ -66,7 +66,7 @@ pub fn get<M: Query>() -> Route<M> {
 ///
 /// ```
 /// # use catga_http::{Routes, post_query};
-/// # fn routes<Search: catga_core::Query<Reply = String> + utoipa::ToSchema>() -> Routes {
+/// # fn routes<Search: catga_vocabulary::Query<Reply = String> + utoipa::ToSchema>() -> Routes {
 /// Routes::new("Shop").route("/search", post_query::<Search>())
 /// # }
 /// ```
@@ -120,7 +120,7 @@ impl<M: Command> Route<M> {
     /// ```
     /// # use std::time::Duration;
     /// # use catga_http::{Route, post};
-    /// # fn route<Pay: catga_core::Command>() -> Route<Pay> {
+    /// # fn route<Pay: catga_vocabulary::Command>() -> Route<Pay> {
     /// post::<Pay>().remembered(Duration::from_hours(7 * 24))
     /// # }
     /// ```
@@ -132,7 +132,7 @@ impl<M: Command> Route<M> {
     /// Sets `field`, given by its JSON name, to the version in `If-Match`, or to 0 for `If-None-Match: *`. Clients get
     /// that tag from a [`versioned`](Self::versioned) query. Other routes refuse a command with a precondition.
     ///
-    /// The handler must compare the field with the [version](catga_core::Loaded::version) that it has loaded, so that
+    /// The handler must compare the field with the [version](catga_vocabulary::Loaded::version) that it has loaded, so that
     /// the comparison holds at the commit. `is_changed` is true for its rejection of another version, which then has the
     /// status 412.
     ///
@@ -147,7 +147,7 @@ impl<M: Command> Route<M> {
     /// # use catga_http::{Route, put};
     /// enum NoteError { NotFound, Changed }
     ///
-    /// # fn route<EditNote: catga_core::Command<Error = NoteError>>() -> Route<EditNote> {
+    /// # fn route<EditNote: catga_vocabulary::Command<Error = NoteError>>() -> Route<EditNote> {
     /// put::<EditNote>().if_match("version", |error| matches!(error, NoteError::Changed))
     /// # }
     /// ```
@@ -169,7 +169,7 @@ impl<M: Command> Route<M> {
     /// # use catga_http::{Route, SessionCookie, post};
     /// const SESSION: SessionCookie = SessionCookie::new("session");
     ///
-    /// # fn route<LogIn: catga_core::Command>() -> Route<LogIn> {
+    /// # fn route<LogIn: catga_vocabulary::Command>() -> Route<LogIn> {
     /// post::<LogIn>().anonymous().sets_cookie(SESSION, "token")
     /// # }
     /// ```
@@ -189,7 +189,7 @@ impl<M: Command> Route<M> {
     }
 }
 
-impl<M: catga_core::Request> Route<M> {
+impl<M: catga_vocabulary::Request> Route<M> {
     /// Marks a command that creates something: the response is 201, also for a repeated key, and has the
     /// `Location` that `location` derives from the reply. A path gets the prefix that a proxy has removed,
     /// if the proxy sends `X-Forwarded-Prefix`.
@@ -320,7 +320,7 @@ impl<M: catga_core::Request> Route<M> {
     ///
     /// ```
     /// # use catga_http::{Route, post};
-    /// # fn route<Confirm: catga_core::Command>() -> Route<Confirm> {
+    /// # fn route<Confirm: catga_vocabulary::Command>() -> Route<Confirm> {
     /// post::<Confirm>().ignore_unknown_fields()
     /// # }
     /// ```
@@ -342,7 +342,7 @@ impl<M: catga_core::Request> Route<M> {
     }
 }
 
-impl<M: catga_core::Request> fmt::Debug for Route<M> {
+impl<M: catga_vocabulary::Request> fmt::Debug for Route<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Route")
             .field("method", &self.options.method)

@@ -3,8 +3,8 @@
 
 use axum::extract::Request;
 use axum::response::Response;
-use catga_core::CurrentCall;
 use catga_runtime::Node;
+use catga_vocabulary::CurrentCall;
 
 use crate::base::middleware::Next;
 use crate::openapi::operation::Operation;

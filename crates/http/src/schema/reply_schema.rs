@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::marker::PhantomData;
 
-use catga_core::{Paged, TwoWayPaged};
+use catga_vocabulary::{Paged, TwoWayPaged};
 use serde_json::Value;
 use utoipa::{PartialSchema, ToSchema};
 use uuid::Uuid;
@@ -25,7 +25,7 @@ use crate::schema::json::{Schemas, object, to_json};
 /// Derive `ToSchema` for your own types. The compiler infers `Kind`.
 ///
 /// ```
-/// # use catga_core::Query;
+/// # use catga_vocabulary::Query;
 /// # use catga_http::{ReplySchema, Routes, get};
 /// # use utoipa::ToSchema;
 /// fn serve<Q: Query + ToSchema, Kind>(routes: Routes) -> Routes

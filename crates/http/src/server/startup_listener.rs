@@ -6,9 +6,9 @@ use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
 use catga_config::{HttpSettings, SETTINGS, Settings};
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Connection, Environment, Host, Listener};
 use catga_runtime::OpenListener;
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -166,7 +166,7 @@ async fn the_reply_has_no_data_of_an_erased_person() {
     assert_eq!(status_in(&served, "a%2Fb", "done").await["reply"]["mail"], "ann@example.org");
     let people = served.node.people();
     let erase = people.erase(&("customer", 17), "a letter");
-    catga_core::CurrentCall::of(&of_acme(None)).scope(erase).await.expect("erased");
+    catga_vocabulary::CurrentCall::of(&of_acme(None)).scope(erase).await.expect("erased");
     let reply = json!({ "link": "/files/a/b", "mail": null });
     assert_eq!(status_in(&served, "a%2Fb", "done").await["reply"], reply);
 }

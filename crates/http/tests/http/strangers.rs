@@ -46,7 +46,7 @@ struct Clinic;
 impl Clinic {
     async fn refer(&self, cmd: Refer) -> Answer<()> {
         let stored = serde_json::to_string(&cmd).expect("JSON");
-        <catga::MessagePack as catga_core::Format>::decode::<Refer>(stored.as_bytes())
+        <catga::MessagePack as catga_vocabulary::Format>::decode::<Refer>(stored.as_bytes())
             .expect("a handler reads its own data");
         Ok(())
     }
@@ -218,7 +218,8 @@ async fn personal_data_that_a_spawned_task_reads_is_refused() {
     assert!(text(call(&router, "POST", "/spawn", ENCRYPTED).await).await.contains("false"));
     // The program can read its own values.
     assert!(
-        <catga::MessagePack as catga_core::Format>::decode::<Refer>(ENCRYPTED.as_bytes()).is_ok()
+        <catga::MessagePack as catga_vocabulary::Format>::decode::<Refer>(ENCRYPTED.as_bytes())
+            .is_ok()
     );
 }
 

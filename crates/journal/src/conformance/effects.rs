@@ -1,10 +1,10 @@
 //! Builds effects for the checks.
 
 use bytes::Bytes;
-use catga_core::{
+use catga_engine::{Directive, Effect, RecordWrite, RecordedAnswer, Verdict};
+use catga_vocabulary::{
     AttemptId, Condition, MessageId, NewEvent, Offset, SessionId, StreamName, Timestamp,
 };
-use catga_engine::{Directive, Effect, RecordWrite, RecordedAnswer, Verdict};
 
 use super::Violation;
 use crate::{Committed, Journal};

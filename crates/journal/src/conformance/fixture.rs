@@ -5,8 +5,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Offset;
 use catga_host::{Host, timeout};
+use catga_vocabulary::Offset;
 
 use super::ledger::{AppendResult, Ledger};
 use super::{LogHarness, Recorder, Violation};

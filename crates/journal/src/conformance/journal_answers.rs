@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
-use catga_core::{FaultCode, MessageId, Offset, Outcome, StreamName};
 use catga_engine::{Effect, InvalidEffect, Lookup, Verdict};
 use catga_host::timeout;
+use catga_vocabulary::{FaultCode, MessageId, Offset, Outcome, StreamName};
 
 use super::effects::{append, attempt, counted, create, open_session};
 use super::journal_history::read_all;
@@ -80,7 +80,7 @@ pub async fn journal_3_a_verdict_comes_after_own_apply<H: JournalHarness>(mut ha
         let last = events.last().map(|event| event.meta.position.offset);
         ensure!(3, last == Some(offset), "its stream ends at {last:?}");
     }
-    let head = journal.head(catga_core::ReadLevel::Linearizable).await;
+    let head = journal.head(catga_vocabulary::ReadLevel::Linearizable).await;
     let head = head.map_err(fault)?;
     ensure!(3, head.offset == Offset(101), "the head is {head} after 101 effects");
     ensure!(

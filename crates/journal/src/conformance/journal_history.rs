@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, MessageId, Offset, RecordedEvent, SessionId, StreamName};
 use catga_engine::{Lookup, RecordHead};
+use catga_vocabulary::{Fault, MessageId, Offset, RecordedEvent, SessionId, StreamName};
 
 use super::effects::{append, counted, event, open_session, write};
 use super::report::PASSED;

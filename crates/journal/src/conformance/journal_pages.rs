@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use catga_core::{Offset, RecordedEvent, StreamName};
+use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 
 use super::effects::{append, counted, event, open_session};
 use super::report::PASSED;
@@ -86,7 +86,7 @@ impl Pages {
     /// Reads all pages, and compares their events with the expected ones.
     async fn check<'e>(
         self,
-        read: impl AsyncFn(Offset) -> Result<Page, catga_core::Fault>,
+        read: impl AsyncFn(Offset) -> Result<Page, catga_vocabulary::Fault>,
         expected: impl Iterator<Item = &'e RecordedEvent>,
     ) -> Check {
         let Self { from, limit, is_back, end } = self;

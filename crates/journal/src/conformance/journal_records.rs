@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{Fault, StreamName};
 use catga_engine::RecordWrite;
 use catga_host::timeout;
+use catga_vocabulary::{Fault, StreamName};
 
 use super::effects::{append, counted, open_session};
 use super::report::PASSED;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 use tokio::sync::{mpsc, watch};
 
 use super::fixture::{Client, Fixture, PAUSE};

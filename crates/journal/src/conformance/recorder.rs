@@ -3,8 +3,8 @@ use std::future::ready;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 
 use crate::{Applier, Delivered, LogIndex, LogSnapshot, PendingSnapshot};

@@ -1,5 +1,5 @@
-use catga_core::StreamName;
 use catga_engine::RecordWrite;
+use catga_vocabulary::StreamName;
 
 const CATEGORY: &str = "catga.answer";
 

@@ -1,5 +1,5 @@
-use catga_core::{Condition, Offset};
 use catga_engine::{Effect, RecordWrite};
+use catga_vocabulary::{Condition, Offset};
 
 /// The result of examining a sealed segment of the history; see
 /// [`Journal::plan_compaction`](crate::Journal::plan_compaction).

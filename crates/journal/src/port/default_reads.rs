@@ -1,7 +1,7 @@
 //! Default implementations of the page reads of a [`Journal`].
 
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 
 use crate::{EventScan, Filter, Journal, PAGE_BYTES, Page};
 

@@ -1,14 +1,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{MessageId, Offset, RecordedEvent, StreamName, Timestamp};
 use catga_engine::{IdempotencyKey, Metadata, RecordWrite};
+use catga_vocabulary::{MessageId, Offset, RecordedEvent, StreamName, Timestamp};
 
 /// A search for effects by their ids or their causes. [`Journal::find_effect`](crate::Journal::find_effect) narrows its
 /// range.
 ///
 /// ```
-/// use catga_core::{MessageId, Offset, SessionId};
+/// use catga_vocabulary::{MessageId, Offset, SessionId};
 ///
 /// let mut search = catga_journal::EffectSearch::between(Offset(7), Offset(900));
 /// search.causes.insert(MessageId::new(SessionId(1), 5));

@@ -1,4 +1,4 @@
-use catga_core::{Offset, RecordedEvent, StreamName};
+use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 
 use crate::{Filter, Page};
 

@@ -3,12 +3,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
+use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
     StreamSlice,
 };
-use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
-use catga_host::BoxFuture;
 
 use super::default_reads;
 use crate::{

@@ -1,6 +1,6 @@
 use bytes::{Buf, Bytes};
-use catga_core::{Offset, StreamName};
 use catga_engine::RecordWrite;
+use catga_vocabulary::{Offset, StreamName};
 
 /// The first event of a stream that is kept. The events before it are forgotten.
 ///
@@ -9,7 +9,7 @@ use catga_engine::RecordWrite;
 /// the events.
 ///
 /// ```
-/// use catga_core::{Offset, StreamName};
+/// use catga_vocabulary::{Offset, StreamName};
 /// use catga_journal::KeptFrom;
 ///
 /// let kept = KeptFrom { version: 7, offset: Offset(812) };

@@ -3,8 +3,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, NodeName};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, NodeName};
 
 use crate::{LogIndex, LogSnapshot, Repairable, SnapshotChunks};
 

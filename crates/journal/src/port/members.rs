@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use catga_core::{Fault, NodeName};
 use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION;
+use catga_vocabulary::{Fault, NodeName};
 
 /// One member of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

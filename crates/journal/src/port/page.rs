@@ -1,4 +1,4 @@
-use catga_core::{Offset, RecordedEvent};
+use catga_vocabulary::{Offset, RecordedEvent};
 
 /// A page ends once its payloads reach this size in bytes, even below its event limit.
 pub const PAGE_BYTES: usize = 1 << 20;

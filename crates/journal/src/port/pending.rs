@@ -2,9 +2,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::Verdict;
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, Offset};
 use tokio::sync::oneshot;
 
 use super::entry_times::EntryTimes;

@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use crate::LogSnapshot;
 

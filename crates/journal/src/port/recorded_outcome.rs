@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{EncodedRejection, MessageId, StreamName};
 use catga_engine::{Metadata, RecordWrite, RecordedAnswer};
+use catga_vocabulary::{EncodedRejection, MessageId, StreamName};
 
 /// An effect carries the code of its rejection as the deletion of a record that never exists, like an
 /// [`AnswerVersion`](crate::AnswerVersion). A leader accepts only the records of the agenda from a follower.

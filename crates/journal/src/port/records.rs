@@ -1,5 +1,5 @@
-use catga_core::StreamName;
 use catga_engine::RecordHead;
+use catga_vocabulary::StreamName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

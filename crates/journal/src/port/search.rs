@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::{Tag, Timestamp};
 use catga_engine::Effect;
+use catga_vocabulary::{Tag, Timestamp};
 
 /// Passes each word by which an effect can be found to the callback; see
 /// [`Journal::summarize_words`](crate::Journal::summarize_words).

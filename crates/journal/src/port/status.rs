@@ -1,5 +1,5 @@
-use catga_core::Offset;
 use catga_engine::FIRST_ENGINE_VERSION;
+use catga_vocabulary::Offset;
 
 /// The engine versions of a journal on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

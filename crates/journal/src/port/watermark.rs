@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 
 /// A monotonic offset that tasks can wait for.

@@ -3,9 +3,9 @@ use std::future::ready;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Offset, panic_message};
 use catga_engine::{Applied, Entry, KEYS_IN_STATE, RecordWrite, Verdict};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, Offset, panic_message};
 
 use super::effect_waiters::EffectWaiter;
 use super::pieces::ReplicaChunks;

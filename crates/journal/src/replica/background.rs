@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::{AbortOnDrop, BoxFuture, timeout};
+use catga_vocabulary::Fault;
 use tokio::sync::{Mutex, MutexGuard, oneshot};
 
 use super::checkpoint::RETRY_INTERVAL;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, Timestamp};
 use catga_host::{BoxFuture, Host, timeout};
+use catga_vocabulary::{Fault, FaultCode, Offset, Timestamp};
 use tokio::sync::oneshot;
 
 use super::checkpoint::RETRY_INTERVAL;

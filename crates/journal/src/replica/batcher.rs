@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
 use catga_engine::{Directive, Effect, Entry, MAX_ENTRY_BYTES, OLDEST_WRITTEN_ENGINE_VERSION};
 use catga_host::{BoxFuture, Host};
+use catga_vocabulary::{Fault, Offset};
 use tokio::sync::{mpsc, oneshot};
 
 use self::returning::ReturningCallers;

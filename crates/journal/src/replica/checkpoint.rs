@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, Offset};
 use catga_engine::{Engine, MemoryState};
 use catga_host::timeout;
+use catga_vocabulary::{Fault, Offset};
 use tokio::sync::oneshot;
 
 use super::disk::ReplicaDisk;

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga_core::Timestamp;
 use catga_engine::Entry;
 use catga_host::Host;
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 
 /// Measures the time between entries, from which the journal's own clock is derived.

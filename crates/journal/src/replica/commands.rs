@@ -1,7 +1,7 @@
 //! Looks up recorded commands: ids and recent idempotency keys under the lock, older keys in the index without it.
 
-use catga_core::{Fault, MessageId, Offset};
 use catga_engine::{IdempotencyKey, KeyHead, Lookup};
+use catga_vocabulary::{Fault, MessageId, Offset};
 
 use super::shared::ReplicaShared;
 use super::state::ReplicaState;

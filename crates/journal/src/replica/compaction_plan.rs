@@ -6,9 +6,9 @@ mod rules;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Condition, Fault, FaultCode, Offset};
 use catga_engine::RecordWrite;
 use catga_host::BoxFuture;
+use catga_vocabulary::{Condition, Fault, FaultCode, Offset};
 
 use self::rules::RemovalRules;
 use super::background::behind;

@@ -7,8 +7,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::{Backoff, timeout};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::Backoff;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;

@@ -2,10 +2,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_engine::{Engine, Limits, MemoryState};
 use catga_host::BoxFuture;
 use catga_host::Host;
+use catga_vocabulary::{Fault, FaultCode, Offset};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

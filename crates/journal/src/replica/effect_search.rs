@@ -1,7 +1,7 @@
 //! Finds effects by their ids and their causes.
 
-use catga_core::{Fault, Offset, Position};
 use catga_engine::{Metadata, RecordedAnswer};
+use catga_vocabulary::{Fault, Offset, Position};
 
 use super::reads::{self, without_forgotten};
 use super::shared::ReplicaShared;

@@ -4,8 +4,8 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use catga_core::{MessageId, Offset};
 use catga_engine::{Effect, FixedMap, FixedState, IdempotencyKey};
+use catga_vocabulary::{MessageId, Offset};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use tokio::sync::oneshot;

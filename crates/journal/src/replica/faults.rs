@@ -1,4 +1,4 @@
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::AppendRejection;
 

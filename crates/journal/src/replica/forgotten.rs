@@ -1,7 +1,7 @@
 //! Checks whether a range of the history contains forgotten events.
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use super::reads::{stored_page, without_forgotten};
 use super::shared::ReplicaShared;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, payload_hash};
+use catga_vocabulary::{Fault, payload_hash};
 use parking_lot::Mutex;
 
 use super::background::behind;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
 use catga_host::{Backoff, timeout};
+use catga_vocabulary::{Fault, Offset};
 use parking_lot::Mutex;
 
 use super::background::behind;

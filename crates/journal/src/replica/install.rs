@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_engine::Engine;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::checkpoint::RETRY_INTERVAL;
 use super::disk::ReplicaDisk;

@@ -1,9 +1,9 @@
-use catga_core::{
+use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, RememberedKeys};
+use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::{
     Fault, MessageId, Offset, Position, ReadLevel, RecordedEvent, SessionId, StreamName,
     StreamSlice,
 };
-use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, Remembered, RememberedKeys};
-use catga_host::{BoxFuture, timeout};
 use std::future::ready;
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::Timestamp;
 use catga_engine::Metadata;
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 
 use crate::storage::archive::SealedSegment;

@@ -2,9 +2,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_engine::{ENGINE_VERSION, Limits};
 use catga_host::Files;
+use catga_vocabulary::NodeName;
 
 use crate::Objects;
 use crate::storage::archive::ArchiveOptions;

@@ -1,7 +1,7 @@
 use std::sync::{Arc, Weak};
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::disk::ReplicaDisk;
 use super::install;

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, Offset};
 use catga_engine::{Effect, Entry, Verdict};
+use catga_vocabulary::{Fault, Offset};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

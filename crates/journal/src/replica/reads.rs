@@ -1,9 +1,9 @@
 //! Reads: from memory under the lock, from disk without it.
 
-use catga_core::{
+use catga_engine::{Effect, RecordHead};
+use catga_vocabulary::{
     Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName, StreamSlice, payload_hash,
 };
-use catga_engine::{Effect, RecordHead};
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::{DurableState, storage_fault};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use super::compactor;
 use super::pieces::ReplicaChunks;

@@ -1,9 +1,9 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use catga_core::{Fault, NodeName, Offset};
 use catga_engine::Lookup;
 use catga_host::Host;
+use catga_vocabulary::{Fault, NodeName, Offset};
 use tokio::sync::SetOnce;
 
 use super::clock::EntryClock;

@@ -5,8 +5,8 @@
 //! [`Entry`]; XXH3 of all that. Replicas with equal states have equal snapshots.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use catga_core::{Fault, FaultCode, NewEvent, Offset, StreamName, payload_hash};
 use catga_engine::{Engine, Entry, FixedMap, Limits};
+use catga_vocabulary::{Fault, FaultCode, NewEvent, Offset, StreamName, payload_hash};
 
 use crate::storage::heads::Heads;
 use crate::storage::history::History;

@@ -10,8 +10,8 @@ use std::future::ready;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, NodeName, Offset, Position};
 use catga_host::{BoxFuture, Files, Host};
+use catga_vocabulary::{Fault, FaultCode, NodeName, Offset, Position};
 
 use super::{DiskOptions, Replica, ReplicaApplier, ReplicaOptions};
 use crate::storage::scratch_files::ScratchFiles;

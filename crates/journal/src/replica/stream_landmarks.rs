@@ -1,7 +1,7 @@
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use catga_core::{Offset, StreamName};
+use catga_vocabulary::{Offset, StreamName};
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 

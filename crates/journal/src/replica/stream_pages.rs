@@ -1,7 +1,7 @@
 //! Pages of one stream, from memory and from disk.
 
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 
 use super::shared::ReplicaShared;
 use crate::storage::checkpoint::storage_fault;

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use catga_core::{Fault, FaultCode, Offset};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use super::background::behind;
 use super::disk::ReplicaDisk;

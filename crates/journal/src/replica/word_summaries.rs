@@ -8,7 +8,7 @@
 
 use std::sync::OnceLock;
 
-use catga_core::{Fault, Offset};
+use catga_vocabulary::{Fault, Offset};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -36,8 +36,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Offset, payload_hash};
 use catga_host::Files;
+use catga_vocabulary::{Offset, payload_hash};
 
 use self::records::RecordIter;
 use self::segment_dir::SegmentDir;

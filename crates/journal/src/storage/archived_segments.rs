@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Position, payload_hash};
 use catga_host::{Files, Open};
+use catga_vocabulary::{Fault, FaultCode, Position, payload_hash};
 
 use crate::storage::archive::{SealedSegment, read_segment};
 use crate::storage::checkpoint::{dumped, storage_fault};
@@ -24,7 +24,7 @@ const RANGE_BYTES: u64 = 4 << 20;
 /// A directory with segments of a history as they were before their compaction. Several nodes may share one.
 ///
 /// ```
-/// # fn example(files: std::sync::Arc<dyn catga_host::Files>) -> Result<(), catga_core::Fault> {
+/// # fn example(files: std::sync::Arc<dyn catga_host::Files>) -> Result<(), catga_vocabulary::Fault> {
 /// let archived = catga_journal::ArchivedSegments::new(files, "archive");
 /// archived.effects(|effect| {
 ///     println!("{}: {} events", effect.offset, effect.events.len());

@@ -35,8 +35,10 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, FaultReason, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::{KeyHead, RecordHead, State, StreamHead};
+use catga_vocabulary::{
+    Fault, FaultCode, FaultReason, Offset, Position, RecordedEvent, StreamName,
+};
 
 use self::wide_records::{SharedRecord, WideRecords};
 use crate::storage::archive::{Archive, BackwardReader};

@@ -12,7 +12,7 @@ mod fuzz;
 mod plan;
 
 use bytes::Bytes;
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 
 use crate::storage::numbers;
 

@@ -12,11 +12,11 @@ mod vacant;
 
 use std::sync::Arc;
 
-use catga_core::{AttemptId, Condition, Offset, StreamName, Tag};
 use catga_engine::{
     Entry, FixedMap, IdempotencyKey, KeyHead, MemoryState, RecordHead, RememberedKeys, State,
     StreamHead,
 };
+use catga_vocabulary::{AttemptId, Condition, Offset, StreamName, Tag};
 
 use self::format::tag_last;
 use self::key_expiry::KeyExpiry;

@@ -12,11 +12,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
-    EventMeta, MessageId, Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash,
-};
 use catga_engine::{
     ChunkedList, Effect, FixedMap, Metadata, NameList, Positions, RecordWrite, RecordedAnswer,
+};
+use catga_vocabulary::{
+    EventMeta, MessageId, Offset, Position, RecordedEvent, StreamName, Tag, Timestamp, payload_hash,
 };
 use parking_lot::Mutex;
 

@@ -14,8 +14,8 @@ mod removed;
 use std::path::Path;
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{EventMeta, Offset, Position, RecordedEvent};
 use catga_engine::{Effect, Entry, Metadata};
+use catga_vocabulary::{EventMeta, Offset, Position, RecordedEvent};
 
 use crate::RecordedOutcome;
 use crate::storage::segment::SegmentError;
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
     use crate::conformance::Random;
     use crate::tests::random_effects::random_effect;
-    use catga_core::SessionId;
+    use catga_vocabulary::SessionId;
 
     #[test]
     fn record_round_trips_and_truncated_ones_are_rejected() {

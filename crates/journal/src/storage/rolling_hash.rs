@@ -1,4 +1,4 @@
-use catga_core::payload_hash;
+use catga_vocabulary::payload_hash;
 
 /// Extends the rolling hash of a sequence by its next part. It is stored on disk and compared
 /// between nodes, so it must never change.

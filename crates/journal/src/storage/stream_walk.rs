@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use catga_core::{Offset, RecordedEvent, StreamName};
+use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 
 use super::wide_effect::next_part;
 use crate::{EventScan, PAGE_BYTES};

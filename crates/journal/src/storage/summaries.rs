@@ -27,8 +27,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::Offset;
 use catga_host::Files;
+use catga_vocabulary::Offset;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::storage::segment::{

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::partition::partition_point;
 use crate::EventScan;

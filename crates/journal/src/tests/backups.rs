@@ -16,11 +16,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{FaultCode, Offset, SessionId};
 use catga_engine::Effect;
 use catga_host::{Files, Host, Open};
 use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{Call, CrashStates, Fault, Lost, SimDisk};
+use catga_vocabulary::{FaultCode, Offset, SessionId};
 
 use super::random_effects::random_effect;
 use super::replica::{memory, options};
@@ -47,7 +47,7 @@ fn options_on(host: &Arc<VirtualHost>, incarnation: u64) -> ReplicaOptions {
 async fn open(
     host: &Arc<VirtualHost>,
     life: u64,
-) -> Result<Arc<Replica<ScriptedLog>>, catga_core::Fault> {
+) -> Result<Arc<Replica<ScriptedLog>>, catga_vocabulary::Fault> {
     scripted_replica_on(Arc::clone(host) as Arc<dyn Host>, options_on(host, life)).await
 }
 

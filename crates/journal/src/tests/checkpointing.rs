@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{FaultCode, Offset, SessionId};
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{FaultCode, Offset, SessionId};
 
 use super::model::{Model, on_disk, open};
 use super::replica::options;

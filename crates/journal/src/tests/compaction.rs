@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Condition, FaultCode, Offset, RecordedEvent, Timestamp};
 use catga_engine::{Effect, IdempotencyKey, Verdict};
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{Call, CrashStates, Fault};
+use catga_vocabulary::{Condition, FaultCode, Offset, RecordedEvent, Timestamp};
 
 use super::model::{DAY_MS, Model, Scripted, machine, on_disk, open, remove_all};
 use crate::conformance::effects::{event, open_session};

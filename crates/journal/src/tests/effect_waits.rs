@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::{FaultCode, MessageId, Offset};
 use catga_engine::IdempotencyKey;
+use catga_vocabulary::{FaultCode, MessageId, Offset};
 use futures_util::FutureExt;
 
 use super::replica::options;

@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use catga_core::{FaultCode, MessageId, Offset, Outcome, ReadLevel, StreamName};
 use catga_engine::Lookup;
+use catga_vocabulary::{FaultCode, MessageId, Offset, Outcome, ReadLevel, StreamName};
 
 use super::replica::options;
 use super::scripted::scripted_replica;

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
-use catga_core::{FaultCode, MessageId, NodeName, Offset, Outcome, Timestamp};
 use catga_engine::{Entry, Lookup, Verdict};
 use catga_host::{TokioHost, timeout};
+use catga_vocabulary::{FaultCode, MessageId, NodeName, Offset, Outcome, Timestamp};
 
 use super::replica::options;
 use super::scripted::{Step, scripted_replica};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catga_core::{MessageId, Offset, SessionId};
 use catga_engine::{Effect, Entry, IdempotencyKey, InvalidEffect, KEYS_IN_STATE, Lookup, Verdict};
 use catga_host::{Host, Open};
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{MessageId, Offset, SessionId};
 
 use super::model::{DAY_MS, Model, on_disk, open, remove_all};
 use super::replica::options;

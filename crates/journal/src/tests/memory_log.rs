@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::NodeName;
 use catga_host::{Host, TokioHost};
+use catga_vocabulary::NodeName;
 
 use crate::conformance::{LogHarness, Recorder, log_suite};
 use crate::{LogLimits, MemoryLog};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Offset, RecordedEvent, SessionId, StreamName, Tag, Timestamp};
 use catga_engine::{Directive, ENGINE_VERSION, Effect, Entry, Verdict};
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{Offset, RecordedEvent, SessionId, StreamName, Tag, Timestamp};
 
 use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};

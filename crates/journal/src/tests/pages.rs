@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_core::{Offset, StreamName};
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{Call, Fault};
+use catga_vocabulary::{Offset, StreamName};
 
 use super::replica::options;
 use super::scripted::{ScriptedLog, scripted_replica_on};

@@ -1,8 +1,8 @@
 //! Reproducible random effects with repeated ids, conditions, and shared streams and tags.
 
 use bytes::Bytes;
-use catga_core::{Condition, MessageId, Offset, SessionId, StreamName, Tag};
 use catga_engine::{Effect, IdempotencyKey, RecordWrite, RecordedAnswer};
+use catga_vocabulary::{Condition, MessageId, Offset, SessionId, StreamName, Tag};
 
 use crate::conformance::Random;
 use crate::conformance::effects::{attempt, event};

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{FaultCode, MessageId, NodeName, Offset, Outcome};
 use catga_engine::{Lookup, Verdict};
 use catga_host::{Host, TokioHost};
+use catga_vocabulary::{FaultCode, MessageId, NodeName, Offset, Outcome};
 
 use super::scripted::{ScriptedLog, scripted_replica};
 use crate::conformance::effects::{append, counted, open_session};

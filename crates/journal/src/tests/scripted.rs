@@ -2,8 +2,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use catga_core::{Fault, NodeName};
 use catga_host::{Host, TokioHost};
+use catga_vocabulary::{Fault, NodeName};
 use futures_util::FutureExt;
 use tokio::sync::watch;
 

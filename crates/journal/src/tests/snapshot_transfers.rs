@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, SessionId};
 use catga_host::{Files, Host};
 use catga_virtual_host::VirtualHost;
 use catga_virtual_host::disk::{CrashStates, Recording};
+use catga_vocabulary::{Fault, FaultCode, Offset, SessionId};
 
 use super::random_effects::random_effect;
 use super::replica::options;

@@ -1,8 +1,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent};
 use catga_engine::{Applied, Engine, Entry, Limits, MemoryState, Verdict};
+use catga_vocabulary::{Offset, RecordedEvent};
 
 use super::random_effects::{random_effect, random_records};
 use super::replica::options;
@@ -91,7 +91,7 @@ async fn snapshot_and_later_entries_equal_a_full_replay() {
         assert_eq!(visible_state(&*restored).await, visible_state(&*journal).await, "seed {seed}");
         let (one, other) = (restored.log().snapshot(), journal.log().snapshot());
         assert_eq!(one, other, "seed {seed}: equal states give equal bytes");
-        let next = random_effect(&mut random, catga_core::SessionId(1));
+        let next = random_effect(&mut random, catga_vocabulary::SessionId(1));
         let (one, other) = (restored.commit(next.clone()).await, journal.commit(next).await);
         assert_eq!(one, other, "seed {seed}");
     }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use catga_core::{NewEvent, Offset, StreamName, Tag, Timestamp};
 use catga_engine::Effect;
 use catga_host::{Host, Open};
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{NewEvent, Offset, StreamName, Tag, Timestamp};
 
 use super::model::{Model, on_disk, open};
 use super::replica::options;

@@ -3,8 +3,8 @@
 //! The tree is not sampled. It lacks causes from before engine version 4, and knows the node of an effect only until
 //! that node restarts. If a trusted application names a user in a step or a send, only the user is recorded.
 
-use catga_core::Position;
 use catga_runtime::{SagaName, Trail};
+use catga_vocabulary::Position;
 use serde::Serialize;
 
 /// A page of the tree to which an effect belongs.
@@ -237,7 +237,7 @@ impl CauseEffect {
             job: super::EffectJob::of(trail),
             tenant: text(metadata.tenant.as_deref()),
             correlation: text(metadata.correlation.as_deref()),
-            traceparent: metadata.trace.map(catga_core::TraceContext::to_traceparent),
+            traceparent: metadata.trace.map(catga_vocabulary::TraceContext::to_traceparent),
         }
     }
 }

@@ -15,10 +15,10 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::{EffectSearch, Filter, Search};
 use catga_runtime::{FoundSaga, Node, SagaFilter, SagaScope, SearchText, Trails, payload_json};
+use catga_vocabulary::{Fault, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName};
 use serde::Serialize;
 
 use super::find_cursor::FindCursor;

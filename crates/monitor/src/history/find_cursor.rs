@@ -2,7 +2,7 @@
 //!
 //! The text is `SAGAS_EVENTS`, followed by `/` and the name of a send until all sends are read.
 
-use catga_core::{Fault, Offset};
+use catga_vocabulary::{Fault, Offset};
 
 /// The three scans of a search, each at its own place. An offset of 1 or less means that its scan has ended.
 pub(super) struct FindCursor {

@@ -1,7 +1,7 @@
 //! Tells background work from the calls of its principal, by what else its effect has recorded.
 
-use catga_core::Offset;
 use catga_runtime::{Actor, JobSender, Node, SagaName, Trail, Trails};
+use catga_vocabulary::Offset;
 use serde::Serialize;
 
 use super::cause_tree::NamedSaga;

@@ -7,8 +7,8 @@ mod sagas;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use catga_core::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
 use catga_runtime::{Actor, Delivered, EventReader, Node, PlannedStep, SagaState, Trail, Trails};
+use catga_vocabulary::{Fault, MessageId, Offset, Position, RecordedEvent, StreamName};
 
 use super::cause_tree::{
     Cause, CauseEffect, CauseEvent, CauseKind, CauseState, CauseTree, Gap, Remote,

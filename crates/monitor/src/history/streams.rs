@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Filter;
 use catga_runtime::{Inventory, Node, Trails};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use serde::Serialize;
 
 use crate::ScanBudget;

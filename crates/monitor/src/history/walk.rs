@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset, Position, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::EffectSearch;
 use catga_runtime::{Node, SagaName, Trail, Trails};
+use catga_vocabulary::{Fault, Offset, Position, StreamName};
 use parking_lot::Mutex;
 
 use super::cause_tree::{CauseTree, Gap, WrongPosition};

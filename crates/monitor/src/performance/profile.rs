@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_runtime::{Performance, Question};
+use catga_vocabulary::{Fault, FaultCode};
 use serde::{Deserialize, Serialize};
 
 use super::{WAIT, millis};

@@ -3,8 +3,8 @@
 //! Errors have one cause if their texts differ only in numbers, ids and quoted parts. Each node counts the 16 latest
 //! causes of a route since its start.
 
-use catga_core::payload_hash;
 use catga_runtime::Performance;
+use catga_vocabulary::payload_hash;
 
 use crate::FailedRequest;
 

@@ -6,8 +6,8 @@
 
 use std::mem::take;
 
-use catga_core::Timestamp;
 use catga_runtime::{Finding, FindingCode};
+use catga_vocabulary::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::causes::Causes;

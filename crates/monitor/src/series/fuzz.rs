@@ -1,5 +1,5 @@
-use catga_core::payload_hash;
 use catga_fuzz::{Choices, CountingAllocator, allocated};
+use catga_vocabulary::payload_hash;
 
 use super::metric::{Key, Metric};
 use super::reading::Reading;
@@ -68,7 +68,7 @@ fn any_answer_of_a_member_gives_series_of_one_length() {
         let mut json = serde_json::to_vec(&answer).expect("it can be written");
         choices.change(&mut json);
         let Ok(answer) = serde_json::from_slice::<NodeSeries>(&json) else { return };
-        let answers = vec![(catga_core::NodeName::new("node1"), Ok(answer))];
+        let answers = vec![(catga_vocabulary::NodeName::new("node1"), Ok(answer))];
         let merged = ClusterSeries::merge(&query, now_ms..=now_ms, answers);
         assert!(merged.seconds.len() <= SeriesQuery::POINTS_MAX as usize);
         assert!(merged.series.iter().all(|line| line.values.len() == merged.seconds.len()));

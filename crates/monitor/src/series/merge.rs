@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use catga_core::NodeName;
 use catga_runtime::Unanswered;
+use catga_vocabulary::NodeName;
 use serde::{Deserialize, Serialize};
 
 use super::metric::{Key, Metric};

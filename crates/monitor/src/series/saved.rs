@@ -7,8 +7,8 @@
 use std::io;
 use std::path::Path;
 
-use catga_core::payload_hash;
 use catga_host::{Files, Open};
+use catga_vocabulary::payload_hash;
 use serde::{Deserialize, Serialize};
 
 use super::metric::Key;

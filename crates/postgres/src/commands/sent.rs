@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, CommandRow, Consumer, RowOptions, Unavailable};
-use catga_core::Command;
+use catga_vocabulary::Command;
 use tokio_postgres::SimpleQueryRow;
 
 use super::PostgresCommands;

@@ -7,8 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_tape::{Address, InstanceId, StoreError};
+use catga_vocabulary::NodeName;
 use tokio::net::{UdpSocket, lookup_host};
 use tokio_postgres::types::Type;
 

@@ -5,7 +5,7 @@ mod fuzz;
 
 use std::error::Error;
 
-use catga_core::SqlValue;
+use catga_vocabulary::SqlValue;
 
 type ReadResult<T> = Result<T, Box<dyn Error + Sync + Send>>;
 

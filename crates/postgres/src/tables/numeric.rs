@@ -3,7 +3,7 @@ mod fuzz;
 
 use std::error::Error;
 
-use catga_core::SqlValue;
+use catga_vocabulary::SqlValue;
 
 use crate::tables::value_error::{ValueError, cast};
 

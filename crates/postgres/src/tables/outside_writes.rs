@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::Statement;
+use catga_vocabulary::Statement;
 use parking_lot::Mutex;
 use tokio_postgres::Error;
 

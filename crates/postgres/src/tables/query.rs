@@ -1,7 +1,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Offset, RowSet, TableError, TableQuery};
+use catga_vocabulary::{Offset, RowSet, TableError, TableQuery};
 use futures_util::future::{Either, OptionFuture};
 use futures_util::{FutureExt, TryStreamExt};
 use tokio_postgres::types::Type;
@@ -16,7 +16,7 @@ use crate::tables::values::{Param, read};
 /// Runs `query` on the table in `scope`, whose position must be at least `least`.
 ///
 /// # Errors
-/// As for [`TableStore::query`](catga_core::TableStore::query); when the position is lower.
+/// As for [`TableStore::query`](catga_vocabulary::TableStore::query); when the position is lower.
 ///
 /// # Cancel safety
 /// Dropping the future ends the query at the server.

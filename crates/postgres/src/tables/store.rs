@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use catga_core::{
+use catga_vocabulary::{
     Cancelled, Offset, RowSet, Statement, TableError, TableFuture, TablePlace, TableQuery,
     TableStore,
 };

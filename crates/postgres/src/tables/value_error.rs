@@ -5,7 +5,7 @@ use std::fmt;
 #[derive(Debug)]
 pub(crate) struct ValueError(pub(super) String);
 
-/// The error for a column that cannot be read as a [`SqlValue`](catga_core::SqlValue). It suggests a cast to text.
+/// The error for a column that cannot be read as a [`SqlValue`](catga_vocabulary::SqlValue). It suggests a cast to text.
 pub(crate) fn cast<E: From<ValueError>>(problem: impl fmt::Display) -> E {
     ValueError(format!("{problem}: cast it, as in `column::text`")).into()
 }

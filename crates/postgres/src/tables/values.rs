@@ -2,7 +2,7 @@ use std::error::Error;
 use std::fmt;
 
 use bytes::BytesMut;
-use catga_core::{SqlValue, Timestamp};
+use catga_vocabulary::{SqlValue, Timestamp};
 use tokio_postgres::Row;
 use tokio_postgres::types::{Format, FromSql, IsNull, Kind, ToSql, Type, to_sql_checked};
 use uuid::Uuid;

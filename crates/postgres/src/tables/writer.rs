@@ -1,7 +1,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use catga_core::{Offset, Statement};
+use catga_vocabulary::{Offset, Statement};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error};
 

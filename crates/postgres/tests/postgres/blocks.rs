@@ -1,8 +1,10 @@
 //! Many statements run as one block, with the results and the errors of single statements.
 
-use catga_core::{Offset, Rows, SqlValue, TableBackend, TableError, TableStore, Timestamp, rows};
 use catga_postgres::Postgres;
 use catga_servers::PgBouncer;
+use catga_vocabulary::{
+    Offset, Rows, SqlValue, TableBackend, TableError, TableStore, Timestamp, rows,
+};
 
 use crate::proxy::Proxy;
 use crate::table::{execute, place, query, server, write};

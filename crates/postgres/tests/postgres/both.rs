@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use catga_core::{
-    Cancelled, Fault, FoldError, Quarantined, ReadTable, RecordedEvent, RowSet, Rows, Table,
-    TableBackend, TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore,
-};
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
 use catga_sqlite::Sqlite;
+use catga_vocabulary::{
+    Cancelled, Fault, FoldError, Quarantined, ReadTable, RecordedEvent, RowSet, Rows, Table,
+    TableBackend, TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore,
+};
 use parking_lot::Mutex;
 
 use crate::table::{execute, place, server, write};

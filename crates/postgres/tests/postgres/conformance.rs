@@ -1,5 +1,5 @@
-use catga_core::conformance::{TableHarness, statement_suite, table_suite};
 use catga_postgres::Postgres;
+use catga_vocabulary::conformance::{TableHarness, statement_suite, table_suite};
 
 use crate::table::server;
 

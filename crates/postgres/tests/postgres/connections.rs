@@ -1,5 +1,5 @@
-use catga_core::{TableBackend, TableError};
 use catga_postgres::Postgres;
+use catga_vocabulary::{TableBackend, TableError};
 
 use crate::table::{SCHEMA, count, execute, open, place, server, sold, write};
 

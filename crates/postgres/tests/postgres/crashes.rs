@@ -1,4 +1,4 @@
-use catga_core::{Offset, Rows, TableError, rows};
+use catga_vocabulary::{Offset, Rows, TableError, rows};
 
 use crate::proxy::Proxy;
 use crate::table::{WAIT, count, open, query, server, sold, write};

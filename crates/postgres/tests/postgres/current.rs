@@ -1,8 +1,8 @@
 //! The schema `current_sales`, in which reporting tools read whichever version is in use.
 
-use catga_core::{TableBackend, rows};
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
+use catga_vocabulary::{TableBackend, rows};
 
 use crate::table::{SCHEMA, admin, execute, place, server, sold, write};
 

@@ -1,7 +1,7 @@
 //! A table knows when another program has changed its rows or its schema, and when it writes those of another.
 
-use catga_core::{TableBackend, rows};
 use catga_postgres::Postgres;
+use catga_vocabulary::{TableBackend, rows};
 
 use crate::table::*;
 

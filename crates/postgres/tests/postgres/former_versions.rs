@@ -1,6 +1,6 @@
-use catga_core::TableBackend;
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
+use catga_vocabulary::TableBackend;
 
 use crate::table::{SCHEMA, admin, execute, place, server};
 

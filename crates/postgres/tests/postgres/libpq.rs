@@ -4,10 +4,10 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use catga_core::TableBackend;
 use catga_host::Environment;
 use catga_postgres::Postgres;
 use catga_servers::{Ca, POSTGRES, Port, Postgres as Server};
+use catga_vocabulary::TableBackend;
 
 use crate::table::{SCHEMA, execute, place, query, server};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Timestamp, rows};
+use catga_vocabulary::{Timestamp, rows};
 use serde::Deserialize;
 use uuid::Uuid;
 

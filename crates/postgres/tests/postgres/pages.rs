@@ -1,6 +1,6 @@
 //! `Table::page`, in SQLite and in PostgreSQL.
 
-use catga_core::{Fault, FaultCode, Page, Paged, Timestamp, rows};
+use catga_vocabulary::{Fault, FaultCode, Page, Paged, Timestamp, rows};
 use serde::Deserialize;
 
 use crate::both::Database;

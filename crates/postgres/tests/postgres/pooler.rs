@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use catga_core::conformance::{TableHarness, statement_suite, table_suite};
-use catga_core::{Cancelled, SqlValue, TableBackend, TableQuery, rows};
 use catga_postgres::Postgres;
 use catga_servers::PgBouncer;
+use catga_vocabulary::conformance::{TableHarness, statement_suite, table_suite};
+use catga_vocabulary::{Cancelled, SqlValue, TableBackend, TableQuery, rows};
 use tokio::time::timeout;
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 

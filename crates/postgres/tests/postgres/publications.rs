@@ -1,7 +1,7 @@
 //! A publication of all tables, as Debezium creates it.
 
-use catga_core::{TableBackend, TableError, rows};
 use catga_postgres::Postgres;
+use catga_vocabulary::{TableBackend, TableError, rows};
 
 use crate::table::{admin, execute, place, server, write};
 

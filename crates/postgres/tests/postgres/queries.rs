@@ -1,8 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Cancelled, Offset, TableError, TableQuery};
 use catga_servers::Postgres as Server;
+use catga_vocabulary::{Cancelled, Offset, TableError, TableQuery};
 
 use crate::table::{WAIT, admin, count, execute, open, query, server, sold, write};
 

@@ -1,12 +1,12 @@
 use std::sync::Arc;
 
-use catga_core::{
-    Cancelled, Offset, RowSet, Rows, SqlValue, TableBackend, TableError, TablePlace, TableQuery,
-    TableStore, rows,
-};
 use catga_postgres::Postgres;
 use catga_servers::Postgres as Server;
 use catga_virtual_host::Wait;
+use catga_vocabulary::{
+    Cancelled, Offset, RowSet, Rows, SqlValue, TableBackend, TableError, TablePlace, TableQuery,
+    TableStore, rows,
+};
 
 pub(crate) const SCHEMA: &str = "create table sales (sku text primary key, cents integer not null)";
 

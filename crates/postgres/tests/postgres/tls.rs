@@ -1,5 +1,5 @@
-use catga_core::TableError;
 use catga_servers::{Ca, Postgres as Server};
+use catga_vocabulary::TableError;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyIdMethod, KeyPair, PKCS_ECDSA_P384_SHA384, RevokedCertParams, date_time_ymd,

@@ -1,5 +1,5 @@
-use catga_core::{SqlValue, TableBackend, TableError, Timestamp, ToSqlValue, rows};
 use catga_postgres::Postgres;
+use catga_vocabulary::{SqlValue, TableBackend, TableError, Timestamp, ToSqlValue, rows};
 
 use crate::table::{place, query, server, write};
 

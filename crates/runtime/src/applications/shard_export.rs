@@ -4,8 +4,8 @@
 //! needs no shards. Each line goes to exactly one place: to the shard of its stream, or to the *unplaced* lines. All
 //! shards get their lines from the same pages, so their exports end at the same event.
 
-use catga_core::{Fault, StreamName};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, StreamName};
 use serde::Deserialize;
 
 use crate::history::event_lines::left_behind::{Kind, LeftBehind, Tally};
@@ -227,4 +227,4 @@ fn parse_cursor(text: &str) -> Result<HistoryCursor, Fault> {
     text.parse().map_err(|error| Fault::internal(format!("the node's cursor `{text}` is {error}")))
 }
 
-catga_core::debug_struct!(ShardExport, |export| shards: export.shards, range: export.range);
+catga_vocabulary::debug_struct!(ShardExport, |export| shards: export.shards, range: export.range);

@@ -41,7 +41,7 @@ use std::any::Any;
 use std::sync::Arc;
 
 use catga_calls::{Headers, header};
-use catga_core::{Envelope, Fault, FaultCode, ReadLevel};
+use catga_vocabulary::{Envelope, Fault, FaultCode, ReadLevel};
 
 pub use self::ask_all::ShardAnswers;
 pub use self::declaration::Shards;

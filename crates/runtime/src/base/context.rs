@@ -7,14 +7,14 @@ use std::future::pending;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{
-    Condition, Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent,
-    StreamName,
-};
 use catga_host::{Backoff, Deadlines, Host, timeout};
 use catga_journal::store::BlockCache;
 use catga_journal::{EventScan, Journal, RecordedOutcome, Role};
 use catga_telemetry::NodeTracer;
+use catga_vocabulary::{
+    Condition, Fault, FaultCode, NodeName, Offset, Outcome, Position, ReadLevel, RecordedEvent,
+    StreamName,
+};
 
 use crate::base::copied_streams::CopiedStreams;
 use crate::base::error_texts::ErrorTexts;

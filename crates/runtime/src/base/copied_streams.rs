@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, NewEvent, StreamName};
+use catga_vocabulary::{Fault, NewEvent, StreamName};
 
 use super::shard_rule::ShardRule;
 
@@ -90,4 +90,4 @@ fn copied_stream_fault(category: &str, source: &str) -> Fault {
     ))
 }
 
-catga_core::debug_struct!(CopiedStreams, |streams| categories: streams.categories);
+catga_vocabulary::debug_struct!(CopiedStreams, |streams| categories: streams.categories);

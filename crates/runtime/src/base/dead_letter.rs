@@ -10,7 +10,7 @@ pub(crate) mod id;
 pub(crate) mod letter;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NewEvent, StreamName};
+use catga_vocabulary::{Fault, FaultCode, NewEvent, StreamName};
 
 use self::letter::Letter;
 

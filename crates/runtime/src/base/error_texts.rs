@@ -23,10 +23,10 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD_NO_PAD as BASE64, Engine};
 use bytes::Bytes;
-use catga_core::{Fault, Offset, PersonCipher, person_record};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
 use catga_telemetry::FaultTexts;
+use catga_vocabulary::{Fault, Offset, PersonCipher, person_record};
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 

@@ -4,12 +4,12 @@
 //! only name the work. They have no payload and no error text, which could keep personal data in the history.
 //!
 //! An event is recorded only if it is [wanted](crate::subscribers::is_failure_wanted), and only if no such event has
-//! [led to](crate::command::sends::Cause::follows_failure) the failed work. Otherwise a subscriber that repeats a
+//! [led to](crate::command::jobs::Cause::follows_failure) the failed work. Otherwise a subscriber that repeats a
 //! rejected send would run for ever.
 
 use std::str::FromStr;
 
-use catga_core::{
+use catga_vocabulary::{
     DecodeError, EncodeError, Event, Fault, Format, Message, NewEvent, Position, StreamEvent,
     StreamKey, StreamName, owned_name,
 };

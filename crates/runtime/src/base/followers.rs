@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_host::AbortOnDrop;
 use catga_journal::{Filter, Journal, Page, Watermark};
+use catga_vocabulary::{Fault, Offset, StreamName};
 use parking_lot::Mutex;
 
 use super::context::NodeContext;

@@ -6,8 +6,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use catga_core::{EventMeta, Offset, Position, RecordedEvent};
 use catga_journal::EventScan;
+use catga_vocabulary::{EventMeta, Offset, Position, RecordedEvent};
 
 /// A point between two events of the history, from which a reader resumes.
 ///

@@ -7,8 +7,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use catga_core::ErrorChain;
-use catga_core::saga::{AttemptError, FailedAttempt};
+use catga_vocabulary::ErrorChain;
+use catga_vocabulary::saga::{AttemptError, FailedAttempt};
 
 use super::error_texts::{ErrorTexts, ErrorWatch};
 use super::retry_hints::RetryHints;

@@ -8,7 +8,7 @@
 
 use std::sync::OnceLock;
 
-use catga_core::{Fault, MessageId, Offset, SessionId, StreamName};
+use catga_vocabulary::{Fault, MessageId, Offset, SessionId, StreamName};
 use parking_lot::Mutex;
 
 use super::context::NodeContext;

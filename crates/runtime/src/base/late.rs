@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 /// A reference to a node (or to one of its parts) that may not have started yet. Setting it also sets all its clones.
 ///

@@ -12,7 +12,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use catga_core::{CallSite, Fault, FaultCode};
+use catga_vocabulary::{CallSite, Fault, FaultCode};
 
 /// The state of a node, as one of the constants below. The number only ever grows.
 #[derive(Debug)]

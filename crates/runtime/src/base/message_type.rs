@@ -2,7 +2,7 @@
 
 use std::any::{TypeId, type_name};
 
-use catga_core::Message;
+use catga_vocabulary::Message;
 
 /// A message's name with its Rust type. Within one node, no two message types may have the same name.
 #[derive(Clone, Copy, Debug)]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::Context;
 use catga_journal::Journal;
 use catga_telemetry::{FaultTexts, NodeTracer};
+use catga_vocabulary::Context;
 use parking_lot::Mutex;
 use prometheus_client::encoding::{prometheus_text, text};
 use prometheus_client::metrics::counter::Counter;

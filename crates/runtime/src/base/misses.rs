@@ -5,8 +5,8 @@
 //! passes the pages that it reads to its [`MissCheck`]. A miss is counted in a metric and logged. A subscriber also
 //! pauses.
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, KeptFrom};
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 

@@ -14,9 +14,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, TryGetError};
-use catga_core::payload_hash;
 use catga_host::Files;
 use catga_journal::segment::SegmentError;
+use catga_vocabulary::payload_hash;
 
 /// An escaped name is cut to this many bytes. File systems limit names to 255 bytes, and a hash and the extension must
 /// fit too.

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection};
 use catga_journal::FillLevel;
+use catga_vocabulary::NodeName;
 
 use crate::{CertificateStatus, MemberStatus, MembershipChange, MembershipError, PeerError};
 

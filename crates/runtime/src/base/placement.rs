@@ -7,7 +7,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, IdCheck};
+use catga_vocabulary::{Fault, FaultCode, IdCheck};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -143,4 +143,4 @@ impl fmt::Display for ShardIdentity {
     }
 }
 
-catga_core::debug_struct!(Placement, |placement| name: placement.name, applications: placement.applications);
+catga_vocabulary::debug_struct!(Placement, |placement| name: placement.name, applications: placement.applications);

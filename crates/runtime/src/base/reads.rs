@@ -9,8 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use catga_core::{CallSite, Fault, FaultCode, FaultReason};
 use catga_host::timeout;
+use catga_vocabulary::{CallSite, Fault, FaultCode, FaultReason};
 
 use crate::base::context::{NodeContext, no_confirmed_head};
 
@@ -21,7 +21,7 @@ thread_local! {
     static CURRENT: Cell<Reads> = const { Cell::new(Reads::Unconfirmed) };
 }
 
-/// Runs `reads` at the level [`Local`](catga_core::ReadLevel::Local): they need no quorum, and may miss acknowledged
+/// Runs `reads` at the level [`Local`](catga_vocabulary::ReadLevel::Local): they need no quorum, and may miss acknowledged
 /// writes.
 ///
 /// It applies to [`States`](crate::States), tables, the history and each query that names no level. It has no effect

@@ -18,7 +18,7 @@ pub(crate) mod text;
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, FaultReason};
+use catga_vocabulary::{Fault, FaultCode, FaultReason};
 
 /// Caps the wait at an hour, so that a wrong `Retry-After` header from another system does not stop the work for days.
 const WAIT_MAX_MS: u32 = 3_600_000;

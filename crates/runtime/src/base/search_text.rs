@@ -7,7 +7,7 @@
 mod fuzz;
 pub(crate) mod words;
 
-use catga_core::EventMeta;
+use catga_vocabulary::EventMeta;
 use serde_json::{Map, Number, Value};
 use uuid::Uuid;
 

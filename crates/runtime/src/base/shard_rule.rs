@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, IdCheck, Offset, Staged, StreamKey, StreamName, Tag};
 use catga_host::BoxFuture;
 use catga_journal::{Backups, Journal};
+use catga_vocabulary::{Fault, IdCheck, Offset, Staged, StreamKey, StreamName, Tag};
 
 use super::context::NodeContext;
 use super::placement::HashedShard;

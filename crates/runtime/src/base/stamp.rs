@@ -5,8 +5,8 @@
 //! saved with a *stamp*: a hash that identifies the effect at the offset. The stamp is compared with the journal when
 //! the data is loaded.
 
-use catga_core::{Offset, SessionId, payload_hash};
 use catga_journal::Journal;
+use catga_vocabulary::{Offset, SessionId, payload_hash};
 
 /// Returns the stamp of the history up to `offset`, or `None` if the journal cannot be read there.
 ///

@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use catga_core::{AlikeVariants, Fault};
 use catga_journal::Survives;
+use catga_vocabulary::{AlikeVariants, Fault};
 
 /// Why a node could not start: all errors, not only the first one.
 #[derive(Clone)]

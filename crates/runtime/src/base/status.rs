@@ -10,8 +10,8 @@ mod finding;
 use std::fmt;
 use std::time::Duration;
 
-use catga_core::{Each, NodeName, Offset, Position, Quarantined, Timestamp};
 use catga_journal::{EngineVersions, Guarantees};
+use catga_vocabulary::{Each, NodeName, Offset, Position, Quarantined, Timestamp};
 
 pub use self::certificate::CertificateStatus;
 pub use self::finding::{Finding, FindingClass};

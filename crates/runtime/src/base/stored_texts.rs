@@ -18,8 +18,8 @@ mod fuzz;
 #[cfg(test)]
 mod tests;
 
-use catga_core::FaultCode;
-pub(crate) use catga_core::saga::QUOTE;
+use catga_vocabulary::FaultCode;
+pub(crate) use catga_vocabulary::saga::QUOTE;
 
 /// The error when an inbox receives a message with the same id as an earlier, different message.
 pub(crate) const OTHER_CONTENT: &str =
@@ -32,7 +32,7 @@ pub(crate) const COMPENSATION: &str = "compensation ";
 const FOREIGN_ID: &str = "an earlier message had its id";
 
 /// Begins the *wait*, the part of a fault's text that gives the time until a retry: ` (retry after 2000 ms)`. The
-/// `Display` impl of [`Fault`](catga_core::Fault) writes it.
+/// `Display` impl of [`Fault`](catga_vocabulary::Fault) writes it.
 const WAIT: &str = " (retry after ";
 
 /// The text of an error, split at its last wait.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{Context, Fault};
+use catga_vocabulary::{Context, Fault};
 
 use super::context::NodeContext;
 

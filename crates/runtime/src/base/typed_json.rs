@@ -3,7 +3,7 @@
 //! serde skips unknown fields by default. That is wrong for JSON that a person or another program has written, because
 //! a misspelt field such as `"ammount"` would be lost without notice.
 
-use catga_core::Decryption;
+use catga_vocabulary::Decryption;
 use serde::de::{DeserializeOwned, Error as _};
 use serde_ignored::Path;
 use serde_json::de::{Deserializer, SliceRead};

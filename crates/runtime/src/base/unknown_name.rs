@@ -1,6 +1,6 @@
 //! Refuses a filter by a name that means nothing. Its empty result would look like an all-clear.
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 /// The most names that a refusal suggests.
 const SUGGESTED_MAX: usize = 5;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use catga_core::{ErrorChain, Failure, Fault};
+use catga_vocabulary::{ErrorChain, Failure, Fault};
 
 use super::error_texts::{ErrorTexts, ErrorWatch};
 use super::retry_hints::{Reason, RetryHints};

@@ -9,15 +9,15 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use catga_calls::{CallResponse, Headers, header};
-use catga_core::saga::StepResult;
-use catga_core::{EncodedRejection, Fault, FaultCode, FieldFault, Outcome, Position};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{EncodedRejection, Fault, FaultCode, FieldFault, Outcome, Position};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::description;
 use super::request::OWN_FORMAT;
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 
 /// The prefixes of the `type` of a problem document.
 const REJECTION: &str = "urn:catga:refusal:";

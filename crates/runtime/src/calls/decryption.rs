@@ -4,7 +4,7 @@
 //! has each person's key. The query and its reply are Protocol Buffers.
 
 use bytes::Bytes;
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 use prost::{DecodeError, Message};
 
 /// The name of the query.

@@ -24,17 +24,17 @@ pub(crate) struct Description {
     /// True if the caller may decrypt personal data, and read erasures.
     pub(crate) people: bool,
     /// How far the answering node has applied its journal.
-    pub(crate) position: catga_core::Position,
+    pub(crate) position: catga_vocabulary::Position,
     /// False for a journal in memory, which has a new incarnation after each start.
     pub(crate) durable: bool,
     /// For each restore in the history of the callee's journal, oldest first, the position of the backup that was
     /// restored.
-    pub(crate) restored_from: Vec<catga_core::Position>,
+    pub(crate) restored_from: Vec<catga_vocabulary::Position>,
     /// Retention may have removed the callee's events up to this offset, but no later ones.
     pub(crate) forgotten_upto: u64,
     /// For each module that has moved out of the callee, the position at which its open jobs were marked as moving. The
     /// backup for that move was made at a later position.
-    pub(crate) handed_over: Vec<catga_core::Position>,
+    pub(crate) handed_over: Vec<catga_vocabulary::Position>,
     /// The callee's `limits.deadline`.
     pub(crate) deadline_ms: u64,
     /// If the move of a module was undone in the callee's journal, the incarnation that began the move.
@@ -74,8 +74,8 @@ pub(crate) struct EventDescription {
 }
 
 impl MessageDescription {
-    pub(crate) fn of<M: catga_core::Request>() -> Self {
-        use catga_core::{Format, Kind};
+    pub(crate) fn of<M: catga_vocabulary::Request>() -> Self {
+        use catga_vocabulary::{Format, Kind};
         let since = crate::command::schemas::reply_since::<M>().max(1);
         let oldest_version = if M::VERSION <= VERSIONS_SEARCHED {
             let has_schema = |version: &u32| M::past_command(*version).is_some();

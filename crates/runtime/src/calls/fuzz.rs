@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use catga_calls::header;
-use catga_core::{Context, EncodedRejection, Fault, FaultCode, Offset, Outcome, Position};
 use catga_fuzz::Choices;
+use catga_vocabulary::{Context, EncodedRejection, Fault, FaultCode, Offset, Outcome, Position};
 
 use super::answer::{CallAnswer, Rejected, Said};
 use super::request::{self, CallHeaders};
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 
 #[test]
 fn the_user_of_a_call_crosses_unchanged_and_a_malformed_header_is_named() {

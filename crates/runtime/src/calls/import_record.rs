@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
 use catga_journal::{Journal, Survives};
+use catga_vocabulary::{Fault, FaultCode, Offset, Outcome, Position, StreamName};
 use prost::Message;
 
 use super::{Calls, Link, check_resumed, origin};
@@ -226,7 +226,7 @@ impl ImportRecord {
     /// The id under which the callee knows this application as a reader of its events. It is a hash, so it does not
     /// reveal the secret.
     pub(crate) fn copy_id(&self) -> u64 {
-        catga_core::payload_hash(&self.secret)
+        catga_vocabulary::payload_hash(&self.secret)
     }
 
     /// The move of a module, if its backup has been made but the new application has not answered yet.

@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use catga_calls::header;
-use catga_core::saga::StepResult;
-use catga_core::{Context, Fault, FaultCode, Position};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Context, Fault, FaultCode, Position};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 
@@ -18,7 +18,7 @@ use super::receipt::Receipt;
 use super::{Calls, ImportRecord, Link, Repeat, request};
 use crate::base::job_error::{JobError, JobErrorKind};
 use crate::base::work_error::WorkError;
-use crate::command::sends::{CauseOfJob, GotEvents};
+use crate::command::jobs::{CauseOfJob, GotEvents};
 use crate::command::stored::StoredCommand;
 
 /// How long an attempt waits for its answer. It waits longer if the callee has a longer deadline.

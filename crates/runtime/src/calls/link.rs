@@ -27,8 +27,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::{CallRequest, CallTransport, header};
-use catga_core::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{CallSite, Fault, FaultCode, NO_CONTEXT, Outcome, Position, StreamName};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 

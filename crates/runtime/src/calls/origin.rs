@@ -8,8 +8,8 @@
 //! This file also records that a move was undone. At the callee, it checks that the journal is the one that the caller
 //! knows.
 
-use catga_core::{Fault, FaultCode, Offset, Position, StreamName};
 use catga_journal::{Journal, Survives};
+use catga_vocabulary::{Fault, FaultCode, Offset, Position, StreamName};
 
 use super::description::Description;
 use super::{Calls, HandOverRecord, ImportRecord, Link};

@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_calls::{Headers, header};
-use catga_core::{Fault, Offset, Position, ReceiptRecord, StreamName};
 use catga_engine::RecordWrite;
 use catga_journal::{EffectOutline, EffectSearch, Journal, Survives};
+use catga_vocabulary::{Fault, Offset, Position, ReceiptRecord, StreamName};
 use prost::Message;
 
 use crate::base::race::yield_now;

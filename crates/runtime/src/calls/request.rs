@@ -9,7 +9,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_calls::{CallRequest, Headers, header};
-use catga_core::{Context, EncodedCommand, Fault, ReadLevel, TraceContext};
+use catga_vocabulary::{Context, EncodedCommand, Fault, ReadLevel, TraceContext};
 use percent_encoding::{
     AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode,
 };
@@ -17,7 +17,7 @@ use prost::Message;
 use sha2::{Digest, Sha256};
 
 use crate::command::Commands;
-use crate::command::sends::RemoteCause;
+use crate::command::jobs::RemoteCause;
 
 /// The media type of a body that uses its message's own serialization format.
 pub(super) const OWN_FORMAT: &str = "application/vnd.catga.message";

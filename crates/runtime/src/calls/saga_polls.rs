@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use catga_calls::{CallRequest, header};
-use catga_core::{FaultCode, Outcome};
+use catga_vocabulary::{FaultCode, Outcome};
 
 use super::answer::{CallAnswer, Said};
 use super::{Calls, Link, Repeat};

@@ -3,7 +3,7 @@
 //! That happens if two nodes of the callee do not share their data, for example because each has its own journal in
 //! memory. A repeated command could then run once in each journal.
 
-use catga_core::Position;
+use catga_vocabulary::Position;
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use catga_core::Fault;
 use catga_journal::Journal;
+use catga_vocabulary::Fault;
 
 use super::ImportRecord;
 use crate::base::placement::Placement;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use catga_calls::{CallRequest, header};
-use catga_core::{Context, Fault, FaultCode, TraceContext};
 use catga_telemetry::{NodeTracer, OpenSpan, SpanKind, Work};
+use catga_vocabulary::{Context, Fault, FaultCode, TraceContext};
 
 use crate::base::context::NodeContext;
 

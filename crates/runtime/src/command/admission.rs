@@ -48,9 +48,9 @@ mod throughput_meter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Fault, FaultCode, MessageId, Timestamp, payload_hash};
 use catga_engine::{IdempotencyKey, Lookup, RecordedAnswer};
 use catga_journal::FillLevel;
+use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Timestamp, payload_hash};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::admitted_command::{AdmittedCommand, ForwardedState};

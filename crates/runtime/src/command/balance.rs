@@ -23,11 +23,11 @@ pub(crate) use self::ownership::Workload;
 
 use std::sync::Arc;
 
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 
 use crate::base::context::NodeContext;
 use crate::command::forward::RequestBatcher;
-use crate::command::sends::SendCount;
+use crate::command::jobs::SendCount;
 
 /// The state that only a balanced node has.
 #[derive(Debug)]

@@ -16,8 +16,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{Fault, panic_message};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Fault, panic_message};
 
 use self::entry::ReplyFromJson;
 pub(crate) use self::entry::{CatalogEntry, Handler, ImportedHandler, PlainAttempt, SagaHandler};

@@ -17,9 +17,9 @@ mod writes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_core::{AttemptId, Condition, Context, Fault, MessageId, NewEvent, Outcome};
 use catga_engine::{Effect, RecordWrite, RecordedAnswer};
 use catga_journal::{Committed, Pending, Role};
+use catga_vocabulary::{AttemptId, Condition, Context, Fault, MessageId, NewEvent, Outcome};
 
 pub(crate) use self::internal_effect::InternalEffect;
 pub(crate) use self::writes::{JoinedJob, Writes, changed_meanwhile};
@@ -30,8 +30,8 @@ use crate::command::admission::{AdmittedCommand, key_retention_ms, without_conte
 use crate::command::faults::{in_doubt, too_late};
 use crate::command::forward::Forwarder;
 use crate::command::ids::MessageIds;
+use crate::command::read_models::Holds;
 use crate::command::releases::Releases;
-use crate::command::views::Holds;
 
 /// If the call is a send or a step of another application, makes `effect` name that job and its caller.
 pub(crate) fn add_receipt(context: &Context, effect: &mut Effect) {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use catga_core::{
+use catga_vocabulary::{
     Condition, Context, Fault, FaultCode, IMPORTED_TAG, IndexCheck, NewEvent, Offset, Outcome,
     Shape, StreamName, StreamPlace, Tag, Timestamp, payload_hash,
 };

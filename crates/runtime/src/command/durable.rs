@@ -45,9 +45,9 @@ pub(crate) use self::versions::CommandVersions;
 
 use std::sync::Arc;
 
-use catga_core::{Context, Offset, Report};
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::{Context, Offset, Report};
 
 use self::encoding::{Payload, check_read_back};
 use self::routing::{Route, Routed, Router};
@@ -60,7 +60,7 @@ use crate::command::Commands;
 use crate::command::faults::secret_reply;
 use crate::command::forward::is_retried_at_leader;
 use crate::command::handled::HandledMark;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 
 /// The state that all calls of one command type share, such as all calls of `CreateOrder`.
 pub(crate) struct CommandPath {

@@ -11,15 +11,15 @@ mod rules;
 
 use std::mem::take;
 
-use catga_core::{AggregateState, StreamName, Tx};
+use catga_vocabulary::{AggregateState, StreamName, Tx};
 
 pub(crate) use self::author::{Author, HandlerRun};
 use super::indexes::Indexes;
 use crate::command::commit::Writes;
+use crate::command::jobs::SendOrigin;
 use crate::command::people::keys::people_added;
-use crate::command::sends::SendOrigin;
+use crate::command::read_models::check_required;
 use crate::command::streams::{boundary_writes, not_ended};
-use crate::command::views::check_required;
 
 /// The part of an effect that comes from a transaction. The [`Author`] adds the rest, such as an answer or a cursor.
 pub(crate) struct Draft {

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, MessageId, Outcome};
 use catga_engine::{IdempotencyKey, InvalidEffect};
+use catga_vocabulary::{Fault, FaultCode, MessageId, Outcome};
 
 use crate::base::status::approximately;
 

@@ -7,8 +7,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use catga_core::StreamName;
 use catga_engine::{Effect, RecordWrite};
+use catga_vocabulary::StreamName;
 use futures_util::FutureExt;
 
 use crate::base::context::NodeContext;

@@ -14,8 +14,8 @@
 pub(crate) mod database_watch;
 pub(crate) mod server_check;
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::Commands;

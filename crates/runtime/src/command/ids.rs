@@ -23,9 +23,9 @@ pub(crate) mod session;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, MessageId, SessionId};
 use catga_engine::Lookup;
 use catga_host::timeout;
+use catga_vocabulary::{Fault, FaultCode, MessageId, SessionId};
 use tokio::sync::SetOnce;
 
 use self::session::{Session, SessionAcks};

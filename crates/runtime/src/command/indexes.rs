@@ -13,8 +13,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Condition, Fault, IndexName, StreamName};
 use catga_engine::RecordWrite;
+use catga_vocabulary::{Condition, Fault, IndexName, StreamName};
 use parking_lot::Mutex;
 
 use super::releases::catalog::Refusal;

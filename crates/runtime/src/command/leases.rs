@@ -4,7 +4,7 @@
 //! its token with a write, and the write fails if the lease has been lost meanwhile. [`crate::leases`] acquires, renews
 //! and ends leases.
 
-use catga_core::{Condition, Fault, FaultCode, Offset, StreamName};
+use catga_vocabulary::{Condition, Fault, FaultCode, Offset, StreamName};
 use prost::Message;
 
 use crate::base::context::NodeContext;

@@ -11,8 +11,8 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset, Position, StreamName};
 use catga_journal::{Journal, RestorePoint};
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT, Offset, Position, StreamName};
 use prost::Message;
 
 use crate::command::Commands;

@@ -11,9 +11,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::RecordWatch;
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use parking_lot::Mutex;
 use prost::Message;
 

@@ -1,4 +1,4 @@
-//! Hashes the order of the elements within a command, which [`Format::digest`](catga_core::Format::digest) ignores.
+//! Hashes the order of the elements within a command, which [`Format::digest`](catga_vocabulary::Format::digest) ignores.
 //!
 //! The digest is a hash of the payload that helps to recognize a retry. It must ignore order, since a `HashSet` may be
 //! encoded in another order each time. But then the tuples `("ann", "bob")` and `("bob", "ann")` get the same digest

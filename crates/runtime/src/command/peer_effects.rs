@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{NodeName, Offset, StreamName};
 use catga_engine::{Effect, Verdict};
 use catga_journal::{Committed, RecordedOutcome};
+use catga_vocabulary::{NodeName, Offset, StreamName};
 
 use self::peer_holds::PeerHolds;
 use self::reservations::Reservations;

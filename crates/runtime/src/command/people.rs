@@ -17,11 +17,11 @@ pub(crate) mod shared;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Context, CurrentCall, Fault, FaultCode, Format, Person, Personal, StreamKey, Wire,
     is_of_blind_index, person_id, person_record, split_shard_mark,
 };
-use catga_host::BoxFuture;
 
 pub use self::blind_index::BlindIndex;
 use self::keys::{RecordedPerson, person_erased};
@@ -90,7 +90,7 @@ impl People {
     }
 }
 
-catga_core::format_by!(Debug for People, |_, f| f.write_str("People"));
+catga_vocabulary::format_by!(Debug for People, |_, f| f.write_str("People"));
 
 /// Lets a shard ask the other shards about a person. Each shard keeps its own key for a person.
 pub(crate) trait AllShards: std::fmt::Debug + Send + Sync {

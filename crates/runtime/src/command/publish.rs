@@ -5,12 +5,12 @@
 
 use std::any::TypeId;
 
-use catga_core::{
+use catga_engine::RecordWrite;
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Condition, Context, Event, EventShape, Fault, FaultCode, IndexCheck, MessageId, NO_CONTEXT,
     NewEvent, Offset, Outcome, Source, StreamPlace, Timestamp, Tx, count_side_effects, new_event,
 };
-use catga_engine::RecordWrite;
-use catga_host::BoxFuture;
 
 use super::Commands;
 use super::admission::{AdmittedCommand, PayloadHashes};

@@ -50,8 +50,8 @@ pub(crate) use self::schema::{EventSchemas, Release};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, Page, Watermark};
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 

@@ -11,7 +11,7 @@
 mod payload_schemas;
 
 use bytes::Bytes;
-use catga_core::{DifferenceKind, Fault, FaultCode, Format, Request, Schema, Shape};
+use catga_vocabulary::{DifferenceKind, Fault, FaultCode, Format, Request, Schema, Shape};
 
 pub(crate) use self::payload_schemas::PayloadSchemas;
 use super::stored::StoredCommand;

@@ -7,9 +7,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, HashKey, Offset, StreamName};
 use catga_host::Host;
 use catga_journal::Survives;
+use catga_vocabulary::{Fault, HashKey, Offset, StreamName};
 use prost::Message;
 
 use super::commit::Writes;
@@ -120,7 +120,7 @@ fn random_key(host: &dyn Host) -> HashKey {
     HashKey([host.random(), host.random()])
 }
 
-catga_core::format_by!(Debug for EncodedKey, |_, f| f.write_str("EncodedKey(•••)"));
+catga_vocabulary::format_by!(Debug for EncodedKey, |_, f| f.write_str("EncodedKey(•••)"));
 
 impl From<HashKey> for EncodedKey {
     fn from(key: HashKey) -> Self {

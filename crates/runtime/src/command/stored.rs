@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_journal::Journal;
+use catga_vocabulary::{
     Context, EncodedCommand, Fault, FaultCode, MessageId, Offset, SessionId, StreamName,
     TraceContext,
 };
-use catga_journal::Journal;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
 

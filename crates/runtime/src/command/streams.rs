@@ -26,8 +26,8 @@ pub(crate) mod tenants;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{Context, Fault, StreamName};
 use catga_engine::Lookup;
+use catga_vocabulary::{Context, Fault, StreamName};
 
 use self::aggregate_cache::AggregateCache;
 use self::boundaries::ended_key;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use crate::{Letter, LetterKind};
 

@@ -5,17 +5,17 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use catga_core::{Fault, Offset, Timestamp};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Offset, Timestamp};
 
 use super::Letters;
 use super::queue::{EventQueue, event_of};
 use crate::base::dead_letter::id::{LetterId, Rank};
 use crate::base::unknown_name::check_known;
 use crate::command::lineage::Lineage;
+use crate::jobs::stored::StoredSend;
+use crate::jobs::{PREFIX, SendRecord};
 use crate::scheduler::listing::{ITEMS_MAX, RecordScan, ScannedRecord};
-use crate::sends::stored::StoredSend;
-use crate::sends::{PREFIX, SendRecord};
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::recorded_subscribers;
 use crate::{Letter, LetterKind, Listing, Pausable};

@@ -1,14 +1,14 @@
 //! Reaches the dead letters of one subscriber or one table, so that callers need not tell the two apart.
 
-use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, Offset, Position};
 
 use crate::base::dead_letter::id::Rank;
 use crate::base::dead_letter::{DeadLetterRequest, ExpectedDeadLetter};
 use crate::base::supervisor::WorkKind;
+use crate::read_models::tables::TableAdmin;
 use crate::subscribers::cursors::cursor::EventPosition;
 use crate::subscribers::dead_letters::overflow::ALL;
-use crate::views::tables::TableAdmin;
 use crate::{Letter, LetterKind, Node, Pausable};
 
 /// The failed events of a subscriber, a bridge or a table.

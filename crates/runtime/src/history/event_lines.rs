@@ -37,8 +37,8 @@ mod splitter;
 mod time;
 
 use bytes::Bytes;
-use catga_core::{Fault, Position};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Position};
 
 use self::event_types::EventTypes;
 pub(crate) use self::export::is_internal;

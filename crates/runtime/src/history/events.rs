@@ -20,10 +20,10 @@ mod selection;
 
 use std::sync::Arc;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Context, Event, Fault, RecordedEvent, Stream, StreamKey, StreamName, Tag, Timestamp, TxLink,
 };
-use catga_host::BoxFuture;
 
 pub use self::live::LiveEvents;
 pub use self::past_state::{At, PastState, StateError, StateHistory};
@@ -215,7 +215,7 @@ impl Events {
     /// event has more. If few events match, the search ends after a second, and the page may be short or empty.
     ///
     /// ```
-    /// # async fn example(node: catga_runtime::Node) -> Result<(), catga_core::Fault> {
+    /// # async fn example(node: catga_runtime::Node) -> Result<(), catga_vocabulary::Fault> {
     /// let mut events = node.events().named("order.placed");
     /// loop {
     ///     let page = events.page(100).await?;

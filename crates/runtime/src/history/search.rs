@@ -3,8 +3,8 @@
 //! For example, retention forgets an event only when no reader would need it after a restart. [`read_upto`] finds out
 //! which events one reader would need, by searching for the first event that it has not read.
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use crate::base::misses::Wants;
 use crate::base::race::yield_now;

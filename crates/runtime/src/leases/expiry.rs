@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use super::holder_record::{self, HolderRecord};
 use crate::base::race::unless;

@@ -29,10 +29,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, Outcome};
 use catga_host::timeout;
 use catga_journal::RecordWatch;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode, Offset, Outcome};
 
 use self::step::StepOutcome;
 use super::holder_record::HolderRecord;

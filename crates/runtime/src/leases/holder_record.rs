@@ -3,7 +3,7 @@
 //! The process renews all of its leases by rewriting this one record. Each node watches the holder records, and ends
 //! the leases of a process whose record has stayed unchanged for the lease time.
 
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 use prost::Message;
 
 /// The key of a holder record is this prefix, followed by the id of the holder.

@@ -1,6 +1,6 @@
 //! [`LeaseRequest`], with which a program acquires a lease: it either waits for the lease, or tries once.
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::Leases;
 use super::table::Patience;
@@ -67,6 +67,6 @@ impl LeaseRequest {
     }
 }
 
-catga_core::format_by!(Debug for LeaseRequest, |request, f| {
+catga_vocabulary::format_by!(Debug for LeaseRequest, |request, f| {
     f.debug_tuple("LeaseRequest").field(&request.name).finish()
 });

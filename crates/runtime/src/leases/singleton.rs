@@ -7,8 +7,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::{CatchPanic, ErrorChain, FaultCode};
 use catga_host::{BoxFuture, Task};
+use catga_vocabulary::{CatchPanic, ErrorChain, FaultCode};
 use parking_lot::Mutex;
 
 use super::Leases;

@@ -1,7 +1,7 @@
 //! Lists the leases of the whole cluster from their records in the journal, so that operators see who holds them.
 
-use catga_core::{Fault, Timestamp};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Timestamp};
 use serde::Serialize;
 
 use crate::Listing;

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::Host;
 use catga_journal::FillLevel;
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 

@@ -12,9 +12,9 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, StreamName};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode, StreamName};
 use prost::Message;
 
 use crate::command::commit::Writes;

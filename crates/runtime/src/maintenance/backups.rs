@@ -22,9 +22,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::Fault;
 use catga_host::{AbortOnDrop, BoxFuture, Host, Task};
 use catga_journal::Ancestry;
+use catga_vocabulary::Fault;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
@@ -38,8 +38,8 @@ use crate::base::metrics::{Metrics, gauge_value};
 use crate::calls::ImportRecord;
 use crate::command::Commands;
 use crate::command::lineage::{Lineage, is_resumed};
+use crate::read_models::copies::ViewCopies;
 use crate::scheduler::listing::ScannedRecord;
-use crate::views::copies::ViewCopies;
 use crate::{Backup, BackupError, Backups};
 
 /// Makes the backups of one node.

@@ -22,8 +22,8 @@ pub(crate) mod port;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::Backoff;
+use catga_vocabulary::Fault;
 
 pub(crate) use self::coverage::ViewCoverage;
 use self::port::{CheckpointDatabase, DatabaseCheckpoint};
@@ -31,8 +31,8 @@ use crate::Backup;
 use crate::base::context::{NodeContext, leadership_changed};
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
-use crate::views::copies::ViewCopies;
-use crate::views::stored_view::StoredView;
+use crate::read_models::copies::ViewCopies;
+use crate::read_models::stored_view::StoredView;
 
 /// The longest pause after a successful [round](DatabaseCheckpointer::round). Each round costs the database three
 /// transactions.

@@ -7,15 +7,15 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
 use catga_journal::{EffectSearch, Filter, Journal};
+use catga_vocabulary::{Fault, Offset};
 
 use crate::base::context::NodeContext;
+use crate::jobs;
+use crate::jobs::SendRecord;
 use crate::sagas;
 use crate::sagas::SagaRecord;
 use crate::scheduler::listing::RecordScan;
-use crate::sends;
-use crate::sends::SendRecord;
 use crate::subscribers::oldest_dead_letter;
 
 /// Returns the age of the oldest dead letter, waiting send or open saga; zero if there is none.
@@ -26,7 +26,7 @@ pub(crate) async fn open_for(node: &NodeContext) -> Result<Duration, Fault> {
     // The retry of a dead letter may make a send, and a send may start a saga. The three kinds are read in that order,
     // so that work which changes its kind during these reads is not missed.
     let mut oldest_offset = oldest_dead_letter(journal).await?;
-    let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
+    let mut waiting_sends = RecordScan::new(journal, jobs::PREFIX, "");
     while let Some(send) = waiting_sends.next::<SendRecord>().await? {
         let sent_at = send.record.sent_at.map_or(send.offset, Offset);
         oldest_offset = Some(oldest_offset.unwrap_or(sent_at).min(sent_at));

@@ -1,7 +1,7 @@
 //! Commits the effects that maintenance makes on its own behalf, such as the request for a compaction.
 
-use catga_core::{Fault, NO_CONTEXT, Timestamp};
 use catga_engine::{Directive, Verdict};
+use catga_vocabulary::{Fault, NO_CONTEXT, Timestamp};
 
 use crate::command::Commands;
 use crate::command::commit::{InternalEffect, Writes};

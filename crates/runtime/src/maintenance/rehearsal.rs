@@ -12,21 +12,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::Task;
 use catga_journal::Journal;
+use catga_vocabulary::Fault;
 use serde::Serialize;
 
 use crate::base::supervisor::WorkKind;
 use crate::command::catalog::Catalog;
+use crate::jobs::SendRecord;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::check::check;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::Scheduler;
 use crate::scheduler::inspection::Inspector;
 use crate::scheduler::listing::RecordScan;
-use crate::sends::SendRecord;
-use crate::{FindingCode, sagas, sends};
+use crate::{FindingCode, jobs, sagas};
 
 /// In one rehearsal, a running node checks at most this many sends, and at most this many sagas.
 const NODE_JOBS_MAX: usize = 10_000;
@@ -104,7 +104,7 @@ async fn check_jobs(
         catalog.get(command).is_ok() || !(is_balanced || foreign.contains(&command))
     };
 
-    let mut waiting_sends = RecordScan::new(journal, sends::PREFIX, "");
+    let mut waiting_sends = RecordScan::new(journal, jobs::PREFIX, "");
     while is_within_limits(rehearsal.sends)
         && let Some(send) = waiting_sends.next::<SendRecord>().await?
     {
@@ -114,7 +114,7 @@ async fn check_jobs(
             let result = inspect(send_inspector.as_ref(), &send.name, &mut || {
                 catalog.check_stored(command)?;
                 let Some(follow_up) = &send.record.or_else else { return Ok(()) };
-                sends::follow_up::check_allowed(catalog, &command.name)?;
+                jobs::follow_up::check_allowed(catalog, &command.name)?;
                 if !must_check(&follow_up.name) {
                     return Ok(());
                 }

@@ -47,8 +47,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
 use catga_journal::KeptFrom;
+use catga_vocabulary::{Fault, Offset};
 
 use self::progress::REPORTS;
 pub(crate) use self::progress::withdraw_report;
@@ -58,9 +58,9 @@ use crate::FindingCode;
 use crate::base::race::unless;
 use crate::base::supervisor::WorkKind;
 use crate::command::streams::retention_queue::{QUEUES, RetentionQueue};
+use crate::read_models::copies::ViewCopies;
 use crate::sagas::SagaRuntime;
 use crate::scheduler::Scheduler;
-use crate::views::copies::ViewCopies;
 
 /// The minimum time between two reads of the queues while nothing is due. Every saga that ends adds an entry, and every
 /// new entry wakes the task. Without this pause, a busy node would read the queues all the time.

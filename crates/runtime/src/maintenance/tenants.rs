@@ -10,7 +10,7 @@ mod assigning;
 mod clearing;
 mod scan;
 
-use catga_core::{
+use catga_vocabulary::{
     Aggregate, Boundary, Context, Fault, StreamKey, StreamName, check_tenant_name, person_id,
     person_record,
 };

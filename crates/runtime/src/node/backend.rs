@@ -10,9 +10,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Files, Host};
 use catga_journal::{Journal, LogLimits, MemoryLog, Replica, ReplicaOptions};
+use catga_vocabulary::{Fault, NodeName};
 
 pub use self::open_listener::OpenListener;
 use crate::command::hold::server_check::JournalServer;

@@ -34,12 +34,12 @@ use std::any::type_name;
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_host::{Host, StopSignals};
+use catga_journal::Survives;
+use catga_vocabulary::{
     Contract, Identity, IndexName, Layer, NodeName, PersonCipher, Service, Stack, Subscriber,
     TableBackend,
 };
-use catga_host::{Host, StopSignals};
-use catga_journal::Survives;
 
 pub use self::any_backend::AnyBackend;
 use self::assembly::{Assembly, MakeService};
@@ -341,7 +341,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
 
     /// Declares that the handlers of this node load the aggregate `A`; see [`Wiring::aggregate`].
     #[must_use]
-    pub fn aggregate<A: catga_core::Aggregate>(mut self) -> Self {
+    pub fn aggregate<A: catga_vocabulary::Aggregate>(mut self) -> Self {
         self.steps.push(Box::new(|assembly| assembly.wiring.aggregate::<A>()));
         self
     }
@@ -376,7 +376,7 @@ impl<B: Backend, E: Layer, H: Layer> Builder<B, E, H> {
     }
 }
 
-catga_core::debug_struct!(
+catga_vocabulary::debug_struct!(
     [B: fmt::Debug, E, H] Builder<B, E, H>,
     |builder| name: builder.options.name, backend: builder.backend, limits: builder.options.limits
 );

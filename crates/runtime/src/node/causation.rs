@@ -10,24 +10,24 @@
 //! It also reads the details that the tree shows, such as the state of a send or a saga. And `history_readers` tells a
 //! compaction what it must keep of old effects.
 
-use catga_core::{Fault, Offset, Position, RecordedEvent, StreamName};
 use catga_engine::RecordWrite;
 use catga_journal::{EffectOutline, EffectSearch, HistoryReaders, Journal};
+use catga_vocabulary::{Fault, Offset, Position, RecordedEvent, StreamName};
 
 use crate::applications::copies::cursor::copied_from;
 use crate::calls::ImportRecord;
 use crate::calls::receipt::Receipt;
 use crate::command::admission::job_keys;
+use crate::command::jobs::PassedCause;
 use crate::command::lineage::Lineage;
-use crate::command::sends::PassedCause;
 use crate::command::stored::decode;
+use crate::jobs;
+use crate::jobs::SendRecord;
+use crate::jobs::stored::StoredSend;
 use crate::node::NodeInner;
 use crate::sagas;
 use crate::sagas::{OpenSaga, SagaName};
 use crate::scheduler::pointer;
-use crate::sends;
-use crate::sends::SendRecord;
-use crate::sends::stored::StoredSend;
 use crate::subscribers::{Delivered, EventReader, Subscriptions};
 use crate::{APPLICATION_PREFIX, Node};
 
@@ -119,7 +119,7 @@ impl<'n> Trails<'n> {
         for record in &effect.records {
             // The label of a new send is the name of its command; see `label` below.
             if !record.label.is_empty()
-                && let Some(name) = record.key.as_str().strip_prefix(sends::PREFIX)
+                && let Some(name) = record.key.as_str().strip_prefix(jobs::PREFIX)
             {
                 sends.push((name.to_owned(), record.label.clone()));
             }
@@ -249,7 +249,7 @@ fn send_attempt(effect: &EffectOutline) -> Option<Actor> {
 
     // Work out whether the attempt has succeeded. A success deletes the send's record, but `label` leaves that deletion
     // out of `records`. So look for the signs of a failure instead.
-    let send_key = sends::key(name);
+    let send_key = jobs::key(name);
     let is_done = match records.iter().rfind(|record| record.key == send_key) {
         // A failed attempt writes the record again, with the empty label. Any other label is that of a new send with
         // the same name, which a successful attempt has created.
@@ -306,7 +306,7 @@ fn send_of_pointer(key: &StreamName) -> Option<&str> {
 /// | the receipt of a job between two applications | the receipt |
 fn label(write: &RecordWrite) -> Option<String> {
     let key = &write.key;
-    if key.as_str().starts_with(sends::PREFIX) {
+    if key.as_str().starts_with(jobs::PREFIX) {
         let value = write.value.as_ref()?;
         // The value is empty if this write was a rewrite of the send, and a compaction has dropped its value. Give it
         // the same empty label as before the compaction, without decoding it.

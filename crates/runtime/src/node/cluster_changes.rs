@@ -40,7 +40,7 @@ impl Stream for ClusterChanges {
     }
 }
 
-catga_core::format_by!(Debug for ClusterChanges, |_, f| f.write_str("ClusterChanges"));
+catga_vocabulary::format_by!(Debug for ClusterChanges, |_, f| f.write_str("ClusterChanges"));
 
 /// The state of a [`ClusterChanges`] between two items.
 struct StatusReader {

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_journal::{Leadership, Role};
+use catga_vocabulary::{Fault, NodeName};
 
 use crate::command::forward::{ReleaseAnswer, release_of};
 use crate::{

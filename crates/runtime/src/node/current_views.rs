@@ -5,11 +5,11 @@
 
 use std::pin::pin;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::Node;
 use crate::base::reads::Reads;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 
 impl Node {
     /// Returns the output of a `run` whose reads of projections have seen each acknowledged write.

@@ -8,10 +8,10 @@ use std::pin::Pin;
 use std::task;
 use std::task::Poll;
 
-use catga_core::{
+use catga_host::timeout;
+use catga_vocabulary::{
     Answer, Context, CurrentCall, Envelope, Failure, Fault, ReadLevel, Request, Slot,
 };
-use catga_host::timeout;
 
 use super::NodeInner;
 use super::call::future::CallFuture;

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     Aggregate, Command, Decryption, Fault, NewEvent, Offset, StreamEvent, StreamKey, StreamName,
     ViewSet,
 };
-use catga_host::BoxFuture;
 use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 
@@ -22,10 +22,10 @@ use crate::base::late::Late;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
 use crate::command::people::{erase, person};
+use crate::jobs::schedules::Schedules;
 use crate::leases;
 use crate::maintenance::people::{find_person, rotate_keys};
-use crate::sends::schedules::Schedules;
-use crate::views::states::DeclaredStates;
+use crate::read_models::states::DeclaredStates;
 use crate::{
     Appending, Backup, BackupError, Backups, EventExport, EventImport, Events, Exports,
     ImportHandle, LeaseRequest, LeaseStatus, Listing, Pauses, People, SagaHandle, Sagas,
@@ -39,7 +39,7 @@ impl Node {
     /// Selects all recorded events. Filter them, then read them in pages or live.
     ///
     /// ```
-    /// # use catga_core::{Event, Fault, Stream};
+    /// # use catga_vocabulary::{Event, Fault, Stream};
     /// # use catga_runtime::{HistoryCursor, Node};
     /// # async fn example<Order: Stream, Placed: Event>(node: Node) -> Result<(), Fault> {
     /// // The last 50 events of an order.
@@ -67,7 +67,7 @@ impl Node {
     ///
     /// ```
     /// # use catga_runtime::{CallOptions, Node};
-    /// # async fn example<E: catga_core::StreamEvent>(node: Node, paid: E) -> Result<(), catga_core::Fault> {
+    /// # async fn example<E: catga_vocabulary::StreamEvent>(node: Node, paid: E) -> Result<(), catga_vocabulary::Fault> {
     /// let appended = node.append([paid]).expect(3).key("payment-17").await?;
     /// assert_eq!(appended.version, 4);
     /// # Ok(()) }
@@ -107,7 +107,7 @@ impl Node {
     /// The states that the aggregate `key` has had.
     ///
     /// ```
-    /// # use catga_core::Aggregate;
+    /// # use catga_vocabulary::Aggregate;
     /// # use catga_runtime::{Node, StateError};
     /// # async fn example<Order: Aggregate>(node: Node) -> Result<(), StateError> {
     /// use catga_runtime::At;

@@ -1,23 +1,23 @@
 //! Fuzzes the stored records of all kinds of job, of pauses and of passes.
 
 use bytes::Bytes;
-use catga_core::{Offset, Position, StreamName};
 use catga_fuzz::Choices;
+use catga_vocabulary::{Offset, Position, StreamName};
 use prost::Message;
 
 use crate::command::stored::{decode, encode};
+use crate::jobs::SendRecord;
+use crate::jobs::concurrency::LanePlace;
+use crate::jobs::kept_status::KeptStatus;
+use crate::jobs::progress::StoredProgress;
+use crate::jobs::schedules::ScheduleRecord;
+use crate::jobs::stored::SendFailures;
 use crate::sagas::records::event::SagaEvent;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::{SagaRecord, SagasSeen};
 use crate::scheduler::downtime::{Downtimes, Reading};
 use crate::scheduler::pointer::PointerValue;
 use crate::scheduler::time::{Clock, Time};
-use crate::sends::SendRecord;
-use crate::sends::concurrency::LanePlace;
-use crate::sends::kept_status::KeptStatus;
-use crate::sends::progress::StoredProgress;
-use crate::sends::schedules::ScheduleRecord;
-use crate::sends::stored::SendFailures;
 
 /// Decodes `bytes` as a record in format 1. Checks that the record round-trips, and that a newer format is rejected.
 fn decoded<T: Message + Default + PartialEq>(bytes: &[u8]) -> Option<T> {

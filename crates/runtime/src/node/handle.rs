@@ -1,6 +1,6 @@
 //! [`NodeHandle`], a weak reference by which a service reaches the node that runs it.
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use crate::Node;
 use crate::base::late::Late;
@@ -67,4 +67,4 @@ impl NodeHandle {
     }
 }
 
-catga_core::format_by!(Debug for NodeHandle, |_, f| f.write_str("NodeHandle"));
+catga_vocabulary::format_by!(Debug for NodeHandle, |_, f| f.write_str("NodeHandle"));

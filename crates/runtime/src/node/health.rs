@@ -21,10 +21,10 @@ mod unstarted;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use catga_core::Timestamp;
 use catga_host::Host;
 use catga_journal::FillLevel;
 use catga_telemetry::NodeTracer;
+use catga_vocabulary::Timestamp;
 use prometheus_client::registry::Registry;
 
 use self::unstarted::UnstartedWork;

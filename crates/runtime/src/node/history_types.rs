@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{EventShape, LinkedAggregate, RecordedEvent};
+use catga_vocabulary::{EventShape, LinkedAggregate, RecordedEvent};
 
 use super::builder::assembly::Assembly;
 use crate::command::releases::catalog::Declarations;
@@ -52,4 +52,4 @@ impl HistoryTypes {
     }
 }
 
-catga_core::debug_struct!(HistoryTypes, |types| events: types.events, aggregates: types.aggregates);
+catga_vocabulary::debug_struct!(HistoryTypes, |types| events: types.events, aggregates: types.aggregates);

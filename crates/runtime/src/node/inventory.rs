@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{
+use catga_vocabulary::{
     Aggregate, Event, EventShape, EventVisitor, Fault, Kind, LinkedAggregate, Request, StreamEvent,
     StreamPlace,
 };
 
+use crate::jobs::schedules::CheckedSchedule;
 use crate::leases::singleton::Singleton;
-use crate::sends::schedules::CheckedSchedule;
 use crate::{Node, StoredCatalog};
 
 /// The declarations of one node, collected while it is built.

@@ -9,11 +9,11 @@ use catga_host::Task;
 use crate::SagaHook;
 use crate::base::metrics::Metrics;
 use crate::calls::{Calls, Links};
+use crate::jobs::schedules::CheckedSchedule;
+use crate::jobs::{SendJob, SendRuntime};
 use crate::sagas::{SagaJob, SagaRuntime};
 use crate::scheduler::Scheduler;
 use crate::scheduler::job::{Queue, Registration};
-use crate::sends::schedules::CheckedSchedule;
-use crate::sends::{SendJob, SendRuntime};
 use crate::subscribers::is_failure_wanted;
 
 /// All kinds of job. A draining node waits for the workers of each kind in this order.

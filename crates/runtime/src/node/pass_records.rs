@@ -7,10 +7,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use prost::Message;
 
 use crate::Node;

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, StreamName, Timestamp};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, StreamName, Timestamp};
 use futures_util::future::join_all;
 
 use super::NodeInner;
@@ -21,8 +21,8 @@ use super::call::in_tx;
 use crate::command::commit::Writes;
 use crate::command::pause_gate::{KEY, KnownPauses, PauseRecord, StoredPause};
 use crate::command::stored::encode;
+use crate::jobs::schedules::Schedules;
 use crate::scheduler::conflicts::Conflicts;
-use crate::sends::schedules::Schedules;
 use crate::subscribers::apply_pauses;
 use crate::{Finding, FindingCode, Node, Pausable, Question, Questions, Unanswered};
 

@@ -10,9 +10,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::BoxFuture;
 use catga_journal::Role;
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
@@ -234,4 +234,4 @@ fn unreadable(from: &NodeName, error: &ReadRequestError) -> Fault {
     Fault::new(code, message)
 }
 
-catga_core::debug_struct!(PeerRequestHandler);
+catga_vocabulary::debug_struct!(PeerRequestHandler);

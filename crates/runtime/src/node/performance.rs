@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use crate::Node;
 use crate::base::context::NodeContext;

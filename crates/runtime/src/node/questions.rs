@@ -8,15 +8,15 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::{NodeInner, pauses};
 use crate::applications::exports::other_nodes;
 use crate::command::forward::question::PeerQuestion;
 use crate::history::event_lines;
-use crate::views::copies as view_copies;
+use crate::read_models::copies as view_copies;
 use crate::{Node, Unanswered};
 
 /// The longest time that a node works on one answer, even if the asking peer would wait longer.

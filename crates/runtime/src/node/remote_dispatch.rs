@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task;
 use std::task::Poll;
 
-use catga_core::{
+use catga_vocabulary::{
     Answer, Call, CatchPanic, Context, Dispatch, Envelope, Layer, NO_CONTEXT, Report, Request,
     Slot, check, within_layers,
 };
@@ -23,7 +23,7 @@ use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload};
 use crate::command::faults::secret_reply;
 use crate::command::forward::CommandParts;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 use crate::sagas::{SagaRuntime, call_saga};
 
 /// Stands in the registry in place of the handler of one remote command.

@@ -21,9 +21,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, MessageId, StreamName, payload_hash};
 use catga_host::timeout;
 use catga_journal::{Journal, RecordWatch};
+use catga_vocabulary::{Context, Fault, FaultCode, MessageId, StreamName, payload_hash};
 use parking_lot::Mutex;
 
 pub use self::earlier_run::{EarlierRun, RecordedRequest};

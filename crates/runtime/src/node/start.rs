@@ -26,8 +26,8 @@ pub(crate) mod trial;
 
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Host, Task};
+use catga_vocabulary::{Fault, NodeName};
 
 use self::resume::Resumed;
 use super::builder::assembly::Assembly;

@@ -1,7 +1,7 @@
 //! The methods of [`Node`] by which operators manage subscribers: they show the status, resume a paused subscriber,
 //! and remove or hand over a subscriber that the program no longer has. The work itself is done by [`SubscriberAdmin`].
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Node;
 use crate::calls::origin;

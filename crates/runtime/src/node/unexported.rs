@@ -3,9 +3,9 @@
 //!
 //! The count answers one request, so each scan has a limit. A count that reaches its limit is marked as partial.
 
-use catga_core::{Fault, Offset, Position, StreamName, blind_index_id, person_record};
 use catga_engine::Lookup;
 use catga_journal::{EffectSearch, Filter, Journal, KeptFrom};
+use catga_vocabulary::{Fault, Offset, Position, StreamName, blind_index_id, person_record};
 
 use super::Node;
 use crate::base::context::check_incarnation;
@@ -17,7 +17,7 @@ use crate::history::event_lines::is_internal;
 use crate::history::event_lines::left_behind::{Kind, LeftBehind, Tally};
 use crate::subscribers::cursors::undelivered;
 use crate::subscribers::recorded_subscribers;
-use crate::{sagas, sends};
+use crate::{jobs, sagas};
 
 /// The most records or events that one scan reads.
 const SCANNED_MAX: usize = 100_000;
@@ -40,7 +40,7 @@ fn record_kinds() -> [RecordKind; 6] {
     // The key of a record with an empty name is the prefix of all such keys.
     let no_stream = StreamName::from_stored("");
     [
-        RecordKind { kind: Kind::SENDS, prefix: sends::PREFIX.into(), counts: |_, _| true },
+        RecordKind { kind: Kind::SENDS, prefix: jobs::PREFIX.into(), counts: |_, _| true },
         RecordKind { kind: Kind::OPEN_SAGAS, prefix: sagas::PREFIX.into(), counts: |_, _| true },
         RecordKind {
             kind: Kind::FORGOTTEN,

@@ -17,8 +17,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{CallSite, Context, ErrorChain, Fault, FaultCode};
 use catga_host::timeout;
+use catga_vocabulary::{CallSite, Context, ErrorChain, Fault, FaultCode};
 use tokio::sync::SemaphorePermit;
 
 use super::dependency::{BreakerPermit, Claimant, TOKEN_WAIT_MAX};
@@ -151,7 +151,7 @@ impl<E: fmt::Display> Outside<E> {
             if is_attempt {
                 // A concurrent call of this attempt must wait for its token too. Nothing has had an effect yet.
                 CallSite::note_call();
-                catga_core::count_side_effects(-1);
+                catga_vocabulary::count_side_effects(-1);
             }
             dependency.host().sleep(wait).await;
         }

@@ -8,8 +8,8 @@ mod tokens;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, FaultReason};
 use catga_host::{Host, TokioHost, timeout};
+use catga_vocabulary::{Fault, FaultCode, FaultReason};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use catga_core::{ErrorChain, Failure, Fault, Outcome};
+use catga_vocabulary::{ErrorChain, Failure, Fault, Outcome};
 
 /// Why a [call](crate::Outside::call) to an external system has failed.
 ///

@@ -1,6 +1,6 @@
 //! One table of the retries of all kinds of work.
 
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 
 use super::WorkClass::{Bridge, Job, Subscriber};
 use super::*;

@@ -3,9 +3,9 @@
 //! For example, a test makes the third step fail, or crashes the saga just after an effect, and then checks that the
 //! right steps were compensated.
 
-use catga_core::Fault;
-use catga_core::saga::{AttemptError, StepResult};
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
+use catga_vocabulary::saga::{AttemptError, StepResult};
 
 /// An attempt at a step or a compensation. It does nothing until it is polled.
 pub type AttemptFuture = BoxFuture<'static, Result<StepResult, AttemptError>>;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::Fault;
 use futures_util::future::Either;
 
 use super::operators::repair::retry_blocked_by_code;

@@ -125,7 +125,7 @@ mod timers;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use catga_core::{Fault, StreamName};
+use catga_vocabulary::{Fault, StreamName};
 
 use self::attempts::Attempts;
 use self::open_steps::OpenSteps;

@@ -11,7 +11,7 @@
 //!
 //! A saga that stays in the old application gets `Move::End` in the new journal.
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::SagaId;
 use super::records::event::{SagaChange, StepKind, StoredResult};

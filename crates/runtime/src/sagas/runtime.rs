@@ -79,4 +79,4 @@ impl SagaMetrics {
     }
 }
 
-catga_core::debug_struct!(SagaRuntime, |sagas| node: sagas.scheduler.node.name);
+catga_vocabulary::debug_struct!(SagaRuntime, |sagas| node: sagas.scheduler.node.name);

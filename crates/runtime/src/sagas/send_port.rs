@@ -3,8 +3,8 @@
 //! A send can begin a saga, so the module `sends` imports `sagas`. But sagas also need sends, as when a compensation is
 //! repeated a day later. To avoid a cycle of imports, `sagas` defines [`SendPort`], and `sends` implements it.
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use crate::command::commit::Writes;
 use crate::command::stored::{StoredCommand, StoredContext};

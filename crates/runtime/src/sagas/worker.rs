@@ -17,7 +17,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catga_core::{Context, Fault, StreamName};
+use catga_vocabulary::{Context, Fault, StreamName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::{Instrument, Span};

@@ -3,7 +3,7 @@
 //! A request such as `sends retry` reads a record, decides, and writes on condition that the record is unchanged. If a
 //! worker has changed the record in between, the request begins again with the read, a limited number of times.
 
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 
 /// The most repetitions of one request. A worker pauses between its attempts, so a request has this many conflicts in a
 /// row only if many writers compete with it.

@@ -16,10 +16,10 @@ mod uncounted;
 use std::ops::Range;
 use std::time::Duration;
 
-use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
 use prost::Message;
 
 pub(crate) use self::uncounted::report_if_uncounted;

@@ -20,9 +20,9 @@
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use catga_core::{CallSite, Fault};
 use catga_host::timeout;
 use catga_journal::Watermark;
+use catga_vocabulary::{CallSite, Fault};
 use tokio::sync::Notify;
 
 use super::{SIGNALLED, Scheduler};

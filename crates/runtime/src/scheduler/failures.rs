@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::Due;
+use catga_vocabulary::Due;
 use prost::Message;
 
 use super::time::{Now, Time};

@@ -4,8 +4,8 @@
 //! A held saga cannot read the events that it waits for. So retention keeps events longer, by the duration of each
 //! hold. The saga then has as much time to get its events as it would have had without the hold.
 
-use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
 use prost::Message;
 
 use crate::command::Commands;

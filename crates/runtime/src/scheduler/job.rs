@@ -24,8 +24,8 @@
 use std::future::Ready;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 use futures_util::future::Either;
 
 use super::job_counts::JobCounts;

@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::{Fault, Timestamp};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Timestamp};
 
 use super::Scheduler;
 use super::held_time::HeldTime;

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{StreamName, payload_hash};
+use catga_vocabulary::{StreamName, payload_hash};
 use prost::Message;
 use tokio::sync::Notify;
 

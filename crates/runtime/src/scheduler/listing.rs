@@ -3,9 +3,9 @@
 //! [`RecordScan`] is the iterator for the runtime's own code. [`Listing`] is a page of results for a program or an
 //! operator.
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_engine::RecordHead;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 use serde::Serialize;
 

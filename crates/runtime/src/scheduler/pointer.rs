@@ -6,7 +6,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 use prost::Message;
 
 use super::job::Queue;

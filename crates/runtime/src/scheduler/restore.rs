@@ -7,7 +7,7 @@
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{Fault, StreamName};
+use catga_vocabulary::{Fault, StreamName};
 
 use super::Scheduler;
 use crate::base::race::unless;

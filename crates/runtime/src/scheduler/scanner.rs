@@ -21,9 +21,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use catga_core::{Fault, StreamName};
 use catga_journal::RecordWatch;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, StreamName};
 use futures_util::StreamExt;
 
 use super::Tasks;

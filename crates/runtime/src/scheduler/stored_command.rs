@@ -1,7 +1,7 @@
 //! Checks a command before it is stored in the record of a job, so that no job is recorded whose command is too large
 //! to run.
 
-use catga_core::EncodedCommand;
+use catga_vocabulary::EncodedCommand;
 
 use crate::command::Commands;
 use crate::command::stored::StoredCommand;

@@ -5,8 +5,8 @@
 use std::future::pending;
 use std::time::Duration;
 
-use catga_core::{CatchPanic, Fault};
 use catga_host::BoxFuture;
+use catga_vocabulary::{CatchPanic, Fault};
 
 use super::Scheduler;
 use crate::base::race::unless;

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Due, Fault, Timestamp};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Due, Fault, Timestamp};
 use prost::{Enumeration, Message};
 
 use crate::base::context::not_reached;

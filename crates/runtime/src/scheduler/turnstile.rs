@@ -112,7 +112,7 @@ impl Turnstile {
     }
 }
 
-catga_core::debug_struct!(Turnstile, |turnstile| has_waiters: turnstile.has_waiters());
+catga_vocabulary::debug_struct!(Turnstile, |turnstile| has_waiters: turnstile.has_waiters());
 
 impl Turn {
     pub(super) fn is_at(&self, turnstile: &Arc<Turnstile>) -> bool {

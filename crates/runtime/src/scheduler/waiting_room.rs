@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::StreamName;
 use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::StreamName;
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use tokio::sync::Notify;

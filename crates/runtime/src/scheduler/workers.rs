@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use catga_core::StreamName;
 use catga_journal::Journal;
+use catga_vocabulary::StreamName;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, oneshot};
 

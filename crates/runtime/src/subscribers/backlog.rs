@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, Timestamp};
 use catga_host::timeout;
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, Timestamp};
 
 use super::Subscription;
 use super::delivery::target::SubscriptionTarget;

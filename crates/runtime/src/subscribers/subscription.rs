@@ -7,10 +7,10 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use catga_core::{
+use catga_journal::Watermark;
+use catga_vocabulary::{
     Each, Event, Layer, Offset, OnFailure, RecordedEvent, Retry, StartFrom, Subscriber,
 };
-use catga_journal::Watermark;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -29,7 +29,7 @@ use super::renames::awaited_events::AllEvents;
 use crate::base::supervisor::{Work, WorkKind};
 use crate::command::Commands;
 use crate::command::lineage::Lineage;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 use crate::{SubscriberState, SubscriberStatus};
 
 /// One subscriber, outbox or inbox on this node.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset};
 use catga_host::{Host, Task, timeout};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset};
 
 use super::delivery::interruption;
 use super::each_node::cursor_store::CursorStore;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Host, timeout};
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::Watermark;
+use catga_vocabulary::Offset;
 use futures_util::future::join;
 use futures_util::{StreamExt, TryStreamExt};
 use tokio::sync::oneshot;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::conformance::{LogHarness, Recorder};
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 
 use super::Subject;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Buf;
-use catga_core::Fault;
 use catga_host::{BoxFuture, File, Files, Lock, Open};
 use catga_journal::segment::{FileKind, SegmentError, SlotFile};
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 
 use super::{DataDir, file_fault};

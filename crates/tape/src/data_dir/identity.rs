@@ -1,8 +1,8 @@
 use std::path::Path;
 
-use catga_core::{Fault, NodeName};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, read_whole, write_whole};
+use catga_vocabulary::{Fault, NodeName};
 use prost::Message;
 
 use super::{DataDir, LAYOUT, file_fault};

@@ -2,13 +2,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Files, Host, Lock, Open};
 use catga_journal::segment::{FileKind, PayloadReader, SegmentError, SlotFile, read_whole};
 use catga_journal::{
     Backups, DiskOptions, DumpedEffect, FileReport, StoppedBackup, StoppedLog, StoppedNode,
     dump_history, verify_history,
 };
+use catga_vocabulary::{Fault, NodeName};
 
 use super::applied_point::APPLIED;
 use super::identity::IDENTITY;

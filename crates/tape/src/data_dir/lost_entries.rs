@@ -1,10 +1,10 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::Files;
 use catga_journal::Delivered;
 use catga_journal::segment::{FileKind, read_whole, write_whole};
+use catga_vocabulary::Fault;
 use prost::Message;
 
 use super::{DataDir, LAYOUT, file_fault};

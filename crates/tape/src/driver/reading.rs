@@ -6,10 +6,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::{Backoff, BoxFuture};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{AppendRejection, Delivered, LogIndex, Survives};
+use catga_vocabulary::Fault;
 use futures_util::StreamExt;
 
 use super::Driver;
@@ -328,7 +328,7 @@ impl Driver {
         election::leader_changed(shared, reason.filter(|_| self.is_ready));
         let leadership = shared.leadership_at(self.chain.cursor());
         if let Some(reason) = reason.filter(|_| self.is_ready) {
-            let leader = leadership.leader.as_ref().map(catga_core::NodeName::as_str);
+            let leader = leadership.leader.as_ref().map(catga_vocabulary::NodeName::as_str);
             let (node, term) = (shared.name(), leadership.term);
             tracing::info!(%node, term, leader, ?reason, "a node has claimed the leadership");
         }

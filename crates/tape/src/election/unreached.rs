@@ -14,8 +14,8 @@
 
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::timeout;
+use catga_vocabulary::NodeName;
 
 use super::SILENCE_MIN;
 use crate::messages::DriverMessage;

@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_journal::LogIndex;
+use catga_vocabulary::NodeName;
 use prost::Message;
 
 use super::genesis::{Genesis, IndexMessage};

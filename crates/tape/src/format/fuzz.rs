@@ -1,8 +1,8 @@
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_engine::Limits;
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::LogIndex;
+use catga_vocabulary::NodeName;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::bookmark::Bookmark;

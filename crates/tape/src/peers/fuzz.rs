@@ -1,11 +1,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_fuzz::Choices;
 use catga_host::Host;
 use catga_journal::Log;
 use catga_journal::conformance::Recorder;
+use catga_vocabulary::NodeName;
 
 use super::wire::{self, PeerRequest, PeerResponse, PeerStatus, SnapshotRead};
 use crate::simulated::Server;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_journal::{MemberState, MemberStatus};
+use catga_vocabulary::NodeName;
 
 use super::strangers::Strangers;
 use super::wire::{PeerPhase, PeerStatus};

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::NodeName;
 use tokio::sync::oneshot;
 
 use super::wire::{self, PeerRequest, PeerResponse, Topic};

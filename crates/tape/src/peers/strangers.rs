@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 
 /// The nodes of a former incarnation run for a moment after a restore.
 const TOLERATED_FOR: Duration = Duration::from_secs(10);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::timeout;
+use catga_vocabulary::NodeName;
 use tokio::sync::oneshot;
 
 use super::calls;

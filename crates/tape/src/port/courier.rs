@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::BoxFuture;
+use catga_vocabulary::NodeName;
 
 use crate::StoreError;
 

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_journal::Watermark;
+use catga_vocabulary::Offset;
 
 /// Batches the reads of a tape while the leader is busy. Clones share their state.
 ///

@@ -2,9 +2,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::BoxFuture;
 use catga_journal::{ObjectError, Objects};
+use catga_vocabulary::NodeName;
 
 use super::{Server, State, tape};
 use crate::{CheckpointTable, StoreError};

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::BoxFuture;
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::checkpoint_table::SimulatedTable;

@@ -2,8 +2,8 @@ use std::future::ready;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::NodeName;
 use futures_util::stream::{self, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;

@@ -2,9 +2,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::{LogIndex, LogSnapshot};
+use catga_vocabulary::Fault;
 use tokio::sync::oneshot;
 
 use crate::format::bookmark::Bookmark;

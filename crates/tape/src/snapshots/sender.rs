@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_journal::PieceOffset;
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 
 use super::transfers::Transfer;

@@ -23,9 +23,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_journal::{Backup, Backups};
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 
 use super::{Checkpoint, Checkpoints, store_error};

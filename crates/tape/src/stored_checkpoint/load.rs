@@ -6,9 +6,9 @@
 
 use std::io::ErrorKind;
 
-use catga_core::Fault;
 use catga_journal::segment::SegmentError;
 use catga_journal::{BackupError, LogIndex, Which};
+use catga_vocabulary::Fault;
 
 use super::{Checkpoint, Checkpoints, store_error};
 use crate::incarnation::Setup;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, NodeName};
 use catga_host::{Host, timeout};
 use catga_journal::conformance::Recorder;
 use catga_journal::{AppendError, Guarantees, Log, LogIndex, Role, Survives};
 use catga_tape::simulated::Server;
 use catga_tape::{Options, TapeLog};
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{Fault, NodeName};
 use tokio::sync::oneshot;
 
 pub(crate) const fn ms(millis: u64) -> Duration {

@@ -1,9 +1,9 @@
 //! A leader that cuts the tape.
 
-use catga_core::ReadLevel;
 use catga_host::Host;
 use catga_tape::Options;
 use catga_virtual_host::run;
+use catga_vocabulary::ReadLevel;
 
 use crate::cluster::{ms, name};
 use crate::data_dirs::eager;

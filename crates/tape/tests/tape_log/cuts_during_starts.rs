@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, Offset};
 use catga_host::{Host, Open};
 use catga_journal::WholeBackup;
 use catga_tape::{Options, TapeNode};
 use catga_virtual_host::run;
+use catga_vocabulary::{Fault, Offset};
 use tokio::sync::oneshot;
 
 use crate::cluster::{ms, name, spawn, wait_until};

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use catga_core::Offset;
 use catga_journal::segment::{FileKind, write_whole};
 use catga_journal::{Log, Survives};
 use catga_tape::Options;
 use catga_tape::simulated::Server;
 use catga_virtual_host::disk::Lost;
 use catga_virtual_host::run;
+use catga_vocabulary::Offset;
 
 use crate::cluster::{ms, name};
 use crate::nodes::{Nodes, on_disk};

@@ -2,8 +2,8 @@
 
 use std::panic::catch_unwind;
 
-use catga_core::panic_message;
 use catga_journal::failpoints::{Failpoint, activate};
+use catga_vocabulary::panic_message;
 
 use crate::{appends, elections, lost_records, starts};
 

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, Fault, MessageId, NewEvent, Offset, ReadLevel, SessionId, StreamName};
 use catga_engine::{Directive, Effect, Verdict};
 use catga_host::Host;
 use catga_journal::{Journal, Role};
 use catga_tape::simulated::Server;
 use catga_tape::{Options, TapeNode};
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::{
+    AttemptId, Fault, MessageId, NewEvent, Offset, ReadLevel, SessionId, StreamName,
+};
 
 use crate::cluster::{name, spawn, wait_until};
 

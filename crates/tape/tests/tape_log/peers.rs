@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::BoxFuture;
 use catga_journal::{Log, MemberState, MembershipError, PeerError};
 use catga_tape::RequestHandler;
 use catga_tape::simulated::Faults;
 use catga_virtual_host::run;
+use catga_vocabulary::NodeName;
 
 use crate::cluster::{Cluster, ms, name};
 

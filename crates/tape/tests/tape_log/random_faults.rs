@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::Host;
 use catga_journal::conformance::Recorder;
 use catga_journal::{AppendError, Delivered, Log, LogIndex};
 use catga_tape::TapeLog;
 use catga_tape::simulated::Faults;
 use catga_virtual_host::run;
+use catga_vocabulary::Fault;
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use catga_core::{Fault, Offset};
 use catga_host::{Open, timeout};
 use catga_journal::{Backups, Which};
 use catga_tape::{DataDir, FormerJournal, Options, back_up_stopped, restore};
 use catga_virtual_host::run;
+use catga_vocabulary::{Fault, Offset};
 
 use crate::cluster::{ms, name};
 use crate::nodes::{Nodes, on_disk};

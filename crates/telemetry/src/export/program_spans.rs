@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::{Context as CallContext, TraceContext};
+use catga_vocabulary::{Context as CallContext, TraceContext};
 use opentelemetry::ContextGuard;
 use opentelemetry::trace::{TraceContextExt, TracerProvider};
 use opentelemetry_sdk::error::OTelSdkResult;

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use catga_core::TraceContext;
+use catga_vocabulary::TraceContext;
 use opentelemetry::trace::{self as otel, SpanContext, Status, TraceFlags};
 use opentelemetry::{InstrumentationScope, KeyValue};
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanLinks};

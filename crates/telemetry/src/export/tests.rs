@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use catga_core::{Context, CurrentCall, NodeName, TraceContext};
 use catga_host::{Environment, Host, TokioHost};
 use catga_servers::Ca;
+use catga_vocabulary::{Context, CurrentCall, NodeName, TraceContext};
 use opentelemetry::trace::{Status, TracerProvider};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::ResourceSpans;

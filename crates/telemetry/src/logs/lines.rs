@@ -4,8 +4,8 @@ use std::io::{self, Write};
 use std::str::FromStr;
 use std::sync::Arc;
 
-use catga_core::Context;
 use catga_host::BackgroundWriter;
+use catga_vocabulary::Context;
 use tracing::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
 
@@ -106,7 +106,7 @@ impl Write for LineWriter {
 mod tests {
     use std::io::read_to_string;
 
-    use catga_core::{CurrentCall, TraceContext};
+    use catga_vocabulary::{CurrentCall, TraceContext};
 
     use super::*;
 

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Aggregate, Delivery, Event, Projection, RecordedEvent, StreamKey, StreamName, View, ViewCell,
 };
 

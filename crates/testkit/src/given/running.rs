@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::secret_fields::with_passwords;
-use catga_core::{
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{
     Answer, CallSite, CurrentCall, DomainError, Durable, Failure, Fault, FaultCode, Format, Handle,
     Message, Plain, Request, Scope, Staged, StagedSend, Tx, Wire, check,
 };

@@ -1,8 +1,8 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{EventMeta, Position, RecordedEvent, StreamName};
 use catga_virtual_host::START;
+use catga_vocabulary::{EventMeta, Position, RecordedEvent, StreamName};
 
 use super::event_type::{EventType, Part};
 use super::fields::{FIELDS_MAX, describe, fields, unread};

@@ -2,7 +2,7 @@ use std::any::{TypeId, type_name};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use catga_core::{Format, RecordedEvent, StreamEvent, encoded, panic_message};
+use catga_vocabulary::{Format, RecordedEvent, StreamEvent, encoded, panic_message};
 
 use crate::value::{DecodePayload, Value};
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 
 use super::event_type::EventType;
 use crate::value::Value;

@@ -2,7 +2,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use catga_core::{EventFile, EventSample};
+use catga_vocabulary::{EventFile, EventSample};
 use serde_json::Value as Json;
 
 use crate::value::Value;

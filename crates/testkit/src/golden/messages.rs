@@ -2,8 +2,8 @@
 
 use std::any::{TypeId, type_name};
 
-use catga_core::secret_fields::with_passwords;
-use catga_core::{Format, RecordedEvent, Request, RequestVisitor, Wire, encoded};
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{Format, RecordedEvent, Request, RequestVisitor, Wire, encoded};
 
 use super::LastFold;
 use super::event_type::{EventType, Part};

@@ -1,10 +1,10 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_runtime::{StepState, StepStatus};
+use catga_vocabulary::{
     Aggregate, Answer, Command, Projection, RecordedEvent, Staged, StreamKey, StreamName,
 };
-use catga_runtime::{StepState, StepStatus};
 
 use crate::encoded_event::{reader, unrecorded};
 use crate::{Given, IntoEvents, Then};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::future::{pending, ready};
 
-use catga_core::saga::{AttemptError, StepResult};
-use catga_core::{EncodedRejection, Fault};
 use catga_host::BoxFuture;
 use catga_runtime::{AttemptFuture, DueAttempt, Moment, SagaHook};
+use catga_vocabulary::saga::{AttemptError, StepResult};
+use catga_vocabulary::{EncodedRejection, Fault};
 use parking_lot::Mutex;
 
 use super::faults::{Effect, InjectedFault, ObservedRun, Step, StepFault};

@@ -17,7 +17,7 @@ pub(super) fn caught(is_quiet: bool, check: impl FnOnce()) -> Result<(), String>
     let was_quiet = IS_QUIET.replace(is_quiet);
     let checked = catch_unwind(AssertUnwindSafe(check));
     IS_QUIET.set(was_quiet);
-    checked.map_err(|panic| catga_core::panic_message(&*panic))
+    checked.map_err(|panic| catga_vocabulary::panic_message(&*panic))
 }
 
 fn wrap_hook() {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
 use catga_runtime::{Builder, LetterKind, Limits, Node, SagaHandle, SagaSummary, StepState};
+use catga_vocabulary::{Context, CurrentCall, Fault, NewEvent, Position, RecordedEvent};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::faults::InjectedFault;

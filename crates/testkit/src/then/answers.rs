@@ -1,6 +1,6 @@
 use std::fmt;
 
-use catga_core::{DomainError, Failure, FaultCode};
+use catga_vocabulary::{DomainError, Failure, FaultCode};
 
 use super::Then;
 

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use catga_core::{Condition, DomainError, RecordedEvent};
+use catga_vocabulary::{Condition, DomainError, RecordedEvent};
 
 use super::Then;
 use crate::events::IntoEvents;

@@ -1,6 +1,8 @@
 use std::fmt;
 
-use catga_core::{Boundary, DomainError, NewEvent, Stream, StreamEvent, StreamKey, StreamName};
+use catga_vocabulary::{
+    Boundary, DomainError, NewEvent, Stream, StreamEvent, StreamKey, StreamName,
+};
 
 use super::Then;
 use crate::difference::differences;
@@ -34,7 +36,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self
     }
 
-    /// Checks that the stream `key` of the aggregate `A` was [ended](catga_core::Loaded::end).
+    /// Checks that the stream `key` of the aggregate `A` was [ended](catga_vocabulary::Loaded::end).
     ///
     /// # Panics
     /// If it was not.
@@ -43,7 +45,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         self.expect_boundary("then_ended", Boundary::End, &StreamName::of::<A>(key))
     }
 
-    /// Checks that the stream `key` of the aggregate `A` was [begun again](catga_core::Loaded::begin_again).
+    /// Checks that the stream `key` of the aggregate `A` was [begun again](catga_vocabulary::Loaded::begin_again).
     ///
     /// # Panics
     /// If it was not.
@@ -79,7 +81,7 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
                 self.recorded()
             );
         };
-        match <X::Format as catga_core::Format>::decode_stored(&event.payload) {
+        match <X::Format as catga_vocabulary::Format>::decode_stored(&event.payload) {
             Ok(event) => event,
             Err(error) => panic!("the recorded `{}` cannot be decoded: {error}", X::NAME),
         }

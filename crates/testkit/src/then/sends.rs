@@ -1,7 +1,7 @@
 use std::fmt;
 
-use catga_core::{DomainError, Due, SendPolicy, StagedSend, Tx};
 use catga_runtime::payload_json;
+use catga_vocabulary::{DomainError, Due, SendPolicy, StagedSend, Tx};
 
 use super::Then;
 

@@ -2,10 +2,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Deadlines, Host, timeout};
 use catga_journal::PeerError;
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 

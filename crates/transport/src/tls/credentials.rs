@@ -1,8 +1,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::Host;
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::Result;
 use catga_check::{Action, Level, Operation, Outcome, Recorder};
 use catga_cli::client::Client as Connection;
-use catga_core::Position;
 use catga_crash_test::harness::Gate;
+use catga_vocabulary::Position;
 use fastrand::Rng;
 
 use super::shared_orders::{SharedOrder, SharedOrders};

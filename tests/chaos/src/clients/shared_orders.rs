@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use catga_core::Position;
+use catga_vocabulary::Position;
 use fastrand::Rng;
 use parking_lot::Mutex;
 

@@ -6,7 +6,7 @@ use catga_check::{
     Action, Anomaly, History, Level, Operation, Outcome, Record, Rejection, Reply, ReturnedOrder,
     RunData, Status, Verdict,
 };
-use catga_core::Position;
+use catga_vocabulary::Position;
 use serde_json::json;
 
 use self::changes::*;

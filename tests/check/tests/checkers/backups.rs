@@ -6,7 +6,7 @@ use catga_check::{
     Action, Anomaly, BACKUPS, Backup, HISTORY, History, Operation, Outcome, Rejection, Reply,
     Restored, ReturnedOrder, RunData, Status, Verdict, restored,
 };
-use catga_core::Position;
+use catga_vocabulary::Position;
 
 use super::command_line::lines;
 use super::reference_service::correct_run;

@@ -6,7 +6,7 @@ use catga_check::{
     Action, Event, History, Journal, Level, Operation, Outcome, Record, Rejection, Reply,
     ReturnedOrder, RunData, Status,
 };
-use catga_core::{Offset, Position};
+use catga_vocabulary::{Offset, Position};
 use fastrand::Rng;
 use serde_json::json;
 

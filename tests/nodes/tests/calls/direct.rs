@@ -133,7 +133,7 @@ fn a_transaction_neither_commands_another_application_nor_uses_its_streams() {
             assert!(fault.message().contains(text), "{fault}");
         }
         let keyed = shop.node(ORDERS).send(Charge { cents: 1 }).key("k");
-        let (answer, _postponed) = catga_core::CallSite::Transaction.scope(keyed).await;
+        let (answer, _postponed) = catga_vocabulary::CallSite::Transaction.scope(keyed).await;
         assert!(fault(answer).message().contains("cannot call"));
         assert!(shop.node(ORDERS).publish(Charged { account: 1, cents: 1 }).await.is_err());
         assert_eq!(charges(shop.node(PAYMENTS)).await, [0; 0]);

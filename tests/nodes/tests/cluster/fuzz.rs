@@ -8,10 +8,10 @@ use bytes::Bytes;
 use catga::backend::{PeerCalls, PeerError};
 use catga::prelude::*;
 use catga::{MessagePack, NodeName};
-use catga_core::Format;
 use catga_fuzz::Choices;
 use catga_testkit::VirtualHost;
 use catga_tests::{NAMES, TestCluster};
+use catga_vocabulary::Format;
 use tokio::runtime::{Builder, Runtime};
 
 /// Adds to a tally.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::{BoxFuture, Host, TokioHost};
 use catga_journal::conformance::{
     Abilities, LogHarness, Recorder, RecordingApplier, log_faults, log_suite,
@@ -16,6 +15,7 @@ use catga_journal::{
 };
 use catga_tests::NAMES;
 use catga_tests::shared_log::{SharedLog, SharedLogNode, UnknownAppend};
+use catga_vocabulary::Fault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {

@@ -47,7 +47,7 @@ fn release(label: &str) {
 
 struct Labels;
 
-#[table(name = "labels", version = 1, schema = "../views/tables/sales.sql")]
+#[table(name = "labels", version = 1, schema = "../read_models/tables/sales.sql")]
 impl Labels {
     fn claimed(event: &Claimed) -> Rows {
         let released = RELEASED.0.lock().expect("not poisoned");
@@ -234,7 +234,7 @@ async fn lagging_table_that_is_not_read_delays_no_require() {
 
 struct Broken;
 
-#[table(name = "broken", version = 1, schema = "../views/tables/sales.sql")]
+#[table(name = "broken", version = 1, schema = "../read_models/tables/sales.sql")]
 impl Broken {
     fn claimed(_event: &Claimed) -> Rows {
         panic!("the fold is broken")

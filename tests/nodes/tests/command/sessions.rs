@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Failure, FaultCode};
-use catga_core::{AttemptId, MessageId, SessionId};
 use catga_engine::{Directive, ENGINE_VERSION, Effect, Entry};
 use catga_host::Host;
+use catga_vocabulary::{AttemptId, MessageId, SessionId};
 
 use catga_tests::shop::{CountOrders, CreateOrder, OrderCreated, OrderId, shop};
 use catga_tests::{NAMES, TestCluster};

@@ -16,11 +16,11 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Builder, Context, DataDir, FaultCode, Personal, RootKeys, Unique};
-use catga_core::CurrentCall;
 use catga_host::Host;
 use catga_testkit::{VirtualHost, Wait, run};
 use catga_tests::office::{MINUTE, SECOND};
 use catga_tests::{TestCluster, fault, leader};
+use catga_vocabulary::CurrentCall;
 
 const NAMES: Unique = Unique::new("user.name");
 

@@ -7,11 +7,11 @@ use catga::applications::{Export, Import, MemoryCalls};
 use catga::http::{Role, Routes};
 use catga::prelude::*;
 use catga::{Builder, Limits, Position, Schedule};
-use catga_core::Offset;
 use catga_host::Host;
 use catga_journal::EffectSearch;
 use catga_runtime::Trails;
 use catga_testkit::{VirtualHost, run};
+use catga_vocabulary::Offset;
 use serde_json::{Value, json};
 
 use crate::fixture::{Client, Site};

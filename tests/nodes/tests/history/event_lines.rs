@@ -9,9 +9,9 @@ use catga::history::{At, ImportProgress};
 use catga::host::Host;
 use catga::prelude::*;
 use catga::{Builder, DataDir, FaultCode, Past, Personal, RootKeys, Unique, UniqueValue};
-use catga_core::CurrentCall;
 use catga_testkit::{VirtualHost, Wait, run};
 use catga_tests::{TestCluster, copy_dir, fault, leader, ms};
+use catga_vocabulary::CurrentCall;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 

@@ -177,7 +177,7 @@ impl Site {
         let host: Arc<dyn Host> = self.cluster.host(SPARE).clone();
         let whole = self.backups.whole(&host.files(), Which::Latest).expect("a backup");
         let node = NodeName::new(name(SPARE));
-        catga_cluster::restore(&host, &whole, Path::new("/data"), &node).await.expect("restored");
+        catga_raft::restore(&host, &whole, Path::new("/data"), &node).await.expect("restored");
         self.cluster.start_alone(SPARE, self.shop()).await.expect("a restored node starts")
     }
 

@@ -8,9 +8,9 @@ use catga::admin::Backups;
 use catga::prelude::*;
 use catga::tools::Which;
 use catga::{Builder, NodeName};
-use catga_cluster::{DataDirError, RestoreError};
 use catga_host::{Host, timeout};
 use catga_journal::{DirectoryObjects, Objects};
+use catga_raft::{DataDirError, RestoreError};
 use catga_testkit::disk::{Call, Fault};
 use catga_testkit::{VirtualHost, run};
 use catga_tests::shop::{CreateOrder, Order, count, shop};
@@ -64,7 +64,7 @@ impl Bucket {
         let host: Arc<dyn Host> = cluster.host(0).clone();
         let whole = self.backups.whole(&host.files(), Which::Latest)?;
         let node = NodeName::new(name(0));
-        catga_cluster::restore(&host, &whole, Path::new("/data"), &node).await.map(drop)
+        catga_raft::restore(&host, &whole, Path::new("/data"), &node).await.map(drop)
     }
 }
 

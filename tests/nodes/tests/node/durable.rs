@@ -178,7 +178,7 @@ fn log_that_starts_after_all_snapshots_is_reported() {
         node.shutdown().await;
         let (files, dir) = (host.files(), Path::new(DATA));
         let damaged = || {
-            let inspected = catga_cluster::DataDir::inspect(&files, dir).expect("a data directory");
+            let inspected = catga_raft::DataDir::inspect(&files, dir).expect("a data directory");
             let reports = inspected.verify().into_iter();
             reports.filter_map(|report| report.found.err()).collect::<Vec<_>>()
         };

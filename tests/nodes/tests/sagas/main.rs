@@ -18,9 +18,9 @@ mod steps;
 mod wrapped_errors;
 
 // These folders are no programs, since each program compiles the generic code of a node again.
+#[path = "../jobs/mod.rs"]
+mod jobs;
 #[path = "../maintenance/mod.rs"]
 mod maintenance;
 #[path = "../scheduler/mod.rs"]
 mod scheduler;
-#[path = "../sends/mod.rs"]
-mod sends;

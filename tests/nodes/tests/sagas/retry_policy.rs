@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use catga::RootKeys;
 use catga::resilience::{Rate, Retry};
-use catga_core::CallSite;
 use catga_tests::office::*;
+use catga_vocabulary::CallSite;
 
 #[test]
 fn a_step_ends_after_its_last_attempt_and_is_compensated_by_the_policy_of_the_node() {

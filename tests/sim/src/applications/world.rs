@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{NewEvent, NodeName, Offset};
 use catga_host::Host;
 use catga_journal::observed::Observer;
 use catga_journal::{Delivered, LogIndex};
 use catga_testkit::VirtualHost;
 use catga_testkit::network::SimNetwork;
+use catga_vocabulary::{NewEvent, NodeName, Offset};
 use parking_lot::Mutex;
 use serde::Deserialize;
 

@@ -8,12 +8,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use catga::prelude::*;
-use catga_core::Offset;
 use catga_host::{Host, timeout};
 use catga_journal::{Journal, Role};
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::SimDisk;
 use catga_testkit::network::SimNetwork;
+use catga_vocabulary::Offset;
 use fastrand::Rng;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;

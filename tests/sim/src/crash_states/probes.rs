@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_journal::observed::{self, Observer, Probe, Threshold};
 use catga_journal::{Delivered, LogIndex};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 /// The observer of a recording, or of the checks of its crash states.

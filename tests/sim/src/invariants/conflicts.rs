@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 
 use super::Invariant;
 use crate::Violation;

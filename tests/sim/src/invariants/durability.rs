@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 use order_cluster::order::Order;
 
 use super::Invariant;

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::time::Duration;
 
-use catga_core::{MessageId, Offset, RecordedEvent, SessionId};
 use catga_engine::{Effect, IdempotencyKey, Verdict};
+use catga_vocabulary::{MessageId, Offset, RecordedEvent, SessionId};
 use order_cluster::order::Order;
 
 use super::{Evaluations, Invariant};

@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::payload_hash;
 use catga_engine::{Applied, Engine, Entry, Limits, MemoryState};
 use catga_journal::{Journal, LogIndex};
+use catga_vocabulary::payload_hash;
 
 use super::{AppliedEntries, DeduplicationModel, Evaluations, Invariant};
 use crate::Violation;

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{Offset, RecordedEvent};
 use catga_journal::LogIndex;
+use catga_vocabulary::{Offset, RecordedEvent};
 
 use super::{Evaluations, Invariant};
 use crate::Violation;

@@ -12,10 +12,10 @@ use std::sync::Arc;
 
 use catga::tables::{Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore};
 use catga::{Offset, SqlValue};
-use catga_core::{Cancelled, RowSet, TableFuture, TableQuery};
 use catga_host::{Files, Host};
 use catga_sqlite::Sqlite;
 use catga_testkit::VirtualHost;
+use catga_vocabulary::{Cancelled, RowSet, TableFuture, TableQuery};
 use parking_lot::Mutex;
 
 pub(crate) use self::copies::CopiedTables;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use catga::failures::{DeliveryFailed, SendFailed};
 use catga::{Message, Offset, RecordedEvent};
-use catga_core::NewEvent;
+use catga_vocabulary::NewEvent;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -194,7 +194,7 @@ struct AnyGranted {
 /// Returns `None` for an event of Catga itself.
 fn decode(event: &NewEvent) -> Option<Happened> {
     fn payload<E: DeserializeOwned>(event: &NewEvent) -> E {
-        <catga::MessagePack as catga_core::Format>::decode(&event.payload)
+        <catga::MessagePack as catga_vocabulary::Format>::decode(&event.payload)
             .expect("an event has the schema of its name")
     }
     Some(match (&*event.name, event.schema) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Offset};
-use catga_core::Outcome;
+use catga_vocabulary::Outcome;
 use fastrand::Rng;
 
 use super::history::{Happened, History};

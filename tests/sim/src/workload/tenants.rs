@@ -3,7 +3,7 @@
 //! The [lockers](super::lockers) give them equal numbers, keys and names of jobs.
 
 use catga::{Builder, Context};
-use catga_core::{CurrentCall, CurrentCallScope};
+use catga_vocabulary::{CurrentCall, CurrentCallScope};
 
 use super::charges::ChargeLog;
 use super::exports::ExportLog;

@@ -3,11 +3,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_cluster::{FoundingGate, LocalSecret, Member, MemberOptions, journal_of};
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_engine::ENGINE_VERSION;
 use catga_host::{BoxFuture, Files, Host, MachineCheck, MachineNeeds, Open, Severity};
+use catga_raft::{FoundingGate, LocalSecret, Member, MemberOptions, journal_of};
 use catga_runtime::{Backend, Backups, Parts, StartFault};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 
 use super::member_address::MemberAddress;
 use super::peers::ClusterPeers;

@@ -1,5 +1,5 @@
 use catga_config::Config;
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 
 use super::Cluster;
 use crate::DataDir;

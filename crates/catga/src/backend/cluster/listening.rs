@@ -2,8 +2,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::{Host, Listener, listen_with_localhost, timeout};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Cluster;
 use super::member_address::MemberAddress;

@@ -1,7 +1,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
-use catga_cluster::Address;
+use catga_raft::Address;
 
 /// The address of a member: `http://host:port` or `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]

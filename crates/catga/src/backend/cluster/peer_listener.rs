@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catga_cluster::PeerTransport;
 use catga_host::{Host, Listener};
+use catga_raft::PeerTransport;
 use catga_runtime::OpenListener;
 
 /// Peers connect by an HTTP upgrade, so that they can share the port with clients.
@@ -39,8 +39,8 @@ mod without_http {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
-    use catga_cluster::PeerTransport;
     use catga_host::{BoxFuture, Host, Listener, Task};
+    use catga_raft::PeerTransport;
     use catga_runtime::OpenListener;
     use parking_lot::Mutex;
 

@@ -2,15 +2,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_cluster::{Member, Peer, Peers, RaftLog, Serve, Topic, TransferOutcome};
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::{FillLevel, Replica};
+use catga_raft::{Member, Peer, Peers, RaftLog, Serve, Topic, TransferOutcome};
 #[cfg(feature = "tls")]
 use catga_runtime::CertificateStatus;
 use catga_runtime::{
     MemberStatus, MembershipChange, MembershipError, PeerCalls, PeerError, PeerRequests,
 };
+use catga_vocabulary::NodeName;
 
 /// How long a change of the membership may take, including the time in which a learner catches up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);

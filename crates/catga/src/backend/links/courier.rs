@@ -4,18 +4,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-#[cfg(feature = "tls")]
-use catga_cluster::Credentials;
-use catga_cluster::rejection_marks::{SECRET_ADVICE, namesake};
-use catga_cluster::{
-    Address as Endpoint, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId,
-    Topic, TransportOptions,
-};
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection, Host, timeout};
 use catga_journal::{FillLevel, PeerError};
 use catga_postgres::Registry;
+#[cfg(feature = "tls")]
+use catga_raft::Credentials;
+use catga_raft::rejection_marks::{SECRET_ADVICE, namesake};
+use catga_raft::{
+    Address as Endpoint, LinkState, Peer, PeerTransport, Peers, Recipient, Secret, Serve, StoreId,
+    Topic, TransportOptions,
+};
 use catga_tape::{Address, CallError, Courier, CourierHandler, StoreError};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::directory::PeerDirectory;

@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_cluster::{Address as Endpoint, LinkState, PeerTransport, Peers};
 use catga_postgres::{Registration, Registry};
+use catga_raft::{Address as Endpoint, LinkState, PeerTransport, Peers};
 use catga_tape::{Address, StoreError};
 use parking_lot::{Mutex, MutexGuard};
 

@@ -2,13 +2,13 @@ use std::error::Error;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use catga_cluster::Address as Endpoint;
 use catga_config::{SETTINGS, Settings};
 use catga_host::{Host, Listener, listen_with_localhost};
 use catga_postgres::Registry;
+use catga_raft::Address as Endpoint;
 use catga_tape::StoreError;
 #[cfg(feature = "tls")]
-use {catga_cluster::Credentials, catga_core::NodeName, std::sync::Arc};
+use {catga_raft::Credentials, catga_vocabulary::NodeName, std::sync::Arc};
 
 use crate::backend::cluster::listening::bind_error;
 use crate::backend::cluster::member_address::MemberAddress;
@@ -25,7 +25,7 @@ pub(crate) struct LinkOptions {
     /// the route to the database.
     pub(crate) advertise: Option<String>,
     #[cfg(feature = "tls")]
-    pub(crate) tls: Option<catga_cluster::Tls>,
+    pub(crate) tls: Option<catga_raft::Tls>,
 }
 
 impl LinkOptions {

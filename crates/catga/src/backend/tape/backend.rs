@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Host, MachineNeeds};
 use catga_journal::WholeBackup;
 use catga_runtime::{Backend, Backups, Limits, Parts, StartFault};
 use catga_tape::{FormerJournal, Options};
+use catga_vocabulary::{Fault, NodeName};
 
 use super::Servers;
 use super::checkpoint::TapeCheckpoint;

@@ -1,7 +1,7 @@
-use catga_core::Fault;
 use catga_host::BoxFuture;
 use catga_runtime::{Backup, Backups, CheckpointDatabase, DatabaseCheckpoint};
 use catga_tape::{CheckpointKeeper, KeptCheckpoint};
+use catga_vocabulary::Fault;
 
 /// Connects the runtime with the checkpoint that the store keeps beside its tape.
 #[derive(Debug)]

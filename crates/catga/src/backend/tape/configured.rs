@@ -1,9 +1,9 @@
 use std::path::Path;
 
 use catga_config::{Config, JournalKind};
-use catga_core::{Fault, NodeName};
 use catga_host::{Disk, VariableError};
 use catga_runtime::AnyBackend;
+use catga_vocabulary::{Fault, NodeName};
 
 use super::{Kind, Servers};
 use crate::DataDir;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::FillLevel;
 use catga_runtime::{CertificateStatus, OpenListener};
 #[cfg(any(feature = "nats", feature = "postgres"))]
 use catga_tape::{Address, InstanceId, StoreError};
 use catga_tape::{Courier, Store, has_journal};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 
 #[cfg(feature = "nats")]
 use super::JournalStore;
@@ -28,7 +28,7 @@ pub(super) struct Stores {
     /// The stores that are configured but not selected.
     unused: Vec<Arc<dyn Store>>,
     #[cfg(feature = "nats")]
-    pub(super) nats: Option<catga_nats::NatsConnection>,
+    pub(super) nats: Option<catga_nats_adapter::NatsConnection>,
 }
 
 /// How a node reaches its peers.

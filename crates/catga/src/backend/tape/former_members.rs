@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_runtime::{MemberState, MemberStatus};
+use catga_vocabulary::NodeName;
 
 /// How long a departed node still counts as a member. Meanwhile the cluster activates no engine version that the node
 /// lacks, so it can restart with the same build. Afterwards the leader closes its session.

@@ -5,10 +5,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use catga_config::Settings;
-use catga_core::{Fault, FaultCode};
 use catga_host::{BoxFuture, Host, VariableError, listen_with_localhost};
 use catga_http::StartupListener;
 use catga_runtime::OpenListener;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Nats;
 use crate::backend::cluster::listening::bind_error;

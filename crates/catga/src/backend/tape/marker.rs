@@ -1,9 +1,9 @@
 //! Keeps a node on NATS from beginning a second journal when it lacks the settings of its peers.
 
-use catga_core::{Fault, FaultCode};
 use catga_host::Host;
-use catga_nats::StoreMarker;
+use catga_nats_adapter::StoreMarker;
 use catga_tape::{StoreError, has_journal};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::connect::Stores;
 use super::{JournalStore, Kind, Servers};

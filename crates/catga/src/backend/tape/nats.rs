@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use catga_config::{JournalKind, SETTINGS, Settings};
 use catga_host::{Environment, VariableError};
-use catga_nats::NatsOptions;
+use catga_nats_adapter::NatsOptions;
 
 #[cfg(feature = "mongodb")]
 use crate::Mongo;

@@ -3,7 +3,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Connection, Host};
 use catga_journal::{FillLevel, Journal};
 use catga_runtime::{
@@ -11,6 +10,7 @@ use catga_runtime::{
     PeerError, PeerRequests,
 };
 use catga_tape::{CallError, Courier, Peers, RequestHandler, TapeNode};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::connect::{PeerPort, Transport};

@@ -1,10 +1,10 @@
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_journal::{Survives, Watermark};
 use catga_runtime::JournalServer;
 use catga_tape::{Store, TapeNode};
+use catga_vocabulary::{Fault, FaultCode};
 
 /// Lets the runtime notice that the store of its tape has gone back, and set the durability that the store must keep.
 #[derive(Debug)]

@@ -33,7 +33,7 @@ async fn the_issued_files_are_valid_tls_credentials() {
     let tls = crate::Tls::from_files(ca, pem, key);
     let load = |name| {
         let host = std::sync::Arc::new(crate::host::TokioHost::current());
-        catga_cluster::Credentials::load(host, tls.clone(), CLUSTER, &crate::NodeName::new(name))
+        catga_raft::Credentials::load(host, tls.clone(), CLUSTER, &crate::NodeName::new(name))
     };
     let loaded = load("node 4/ä").expect("valid credentials");
     assert!(loaded.certificate().valid_for.as_secs() > 900, "{loaded:?}");

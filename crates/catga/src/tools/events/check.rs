@@ -3,8 +3,8 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Position, RecordedEvent, StreamName};
 use catga_journal::Which;
+use catga_vocabulary::{Position, RecordedEvent, StreamName};
 
 use super::tenants::{self, TenantSurvey};
 use super::{EventReaders, KINDS_MAX, is_reserved, read_all_events, too_many_kinds};

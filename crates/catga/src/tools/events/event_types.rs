@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Boundary, EventShape, FoldError, LinkedAggregate, RecordedEvent, StreamName, StreamPlace,
     panic_message,
 };

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_runtime::HistoryTypes;
+use catga_vocabulary::{
     Aggregate, Durable, Event, EventShape, Handle, LinkedAggregate, Plain, Projection,
     RecordedEvent, Registrar, Request, Service, Stream, StreamName, Subscriber, TableProjection,
     key_text,
 };
-use catga_runtime::HistoryTypes;
 
 use super::event_types::EventTypes;
 use super::view_type::ViewType;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{EventFile, EventSample};
 use catga_journal::Which;
 use catga_runtime::payload_json;
+use catga_vocabulary::{EventFile, EventSample};
 
 use super::{KINDS_MAX, read_events, too_many_kinds};
 use crate::Error;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use catga_core::Fault;
 use catga_journal::Which;
 use catga_runtime::{ShardSurvey, Shards};
+use catga_vocabulary::Fault;
 
 use super::read_all_effects;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use catga_core::{
+use catga_vocabulary::{
     Cancelled, FoldError, Offset, RecordedEvent, RowSet, Rows, SqlValue, Statement, TableBackend,
     TableError, TableFuture, TablePlace, TableProjection, TableQuery, TableStore, payload_hash,
 };

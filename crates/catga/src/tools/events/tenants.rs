@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 
-use catga_core::{Fault, RecordedEvent, StreamName, person_record, split_owner};
 use catga_journal::Which;
+use catga_vocabulary::{Fault, RecordedEvent, StreamName, person_record, split_owner};
 use serde::{Deserialize, Serialize};
 
 use super::{EventReaders, RESERVED, read_all_events};

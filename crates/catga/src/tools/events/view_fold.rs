@@ -1,6 +1,6 @@
 //! Folds a projection or a table outside a node.
 
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 
 /// The state of a projection or a table. Panics of the program are not caught.
 pub(super) trait ViewFold {

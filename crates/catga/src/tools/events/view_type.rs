@@ -1,6 +1,6 @@
 //! Type-erased projections and tables.
 
-use catga_core::{
+use catga_vocabulary::{
     EventVisitor, Format, Projection, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace,
     TableProjection,
 };

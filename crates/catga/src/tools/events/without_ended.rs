@@ -2,8 +2,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use catga_core::{RecordedEvent, panic_message};
 use catga_journal::Which;
+use catga_vocabulary::{RecordedEvent, panic_message};
 
 use super::view_fold::ViewFold;
 use super::view_type::ViewType;

@@ -1,7 +1,7 @@
 //! The rules for conditions on the names of events.
 
-use catga_core::NewEvent;
 use catga_engine::EVENT_CONDITIONS;
+use catga_vocabulary::NewEvent;
 
 use super::*;
 use crate::support::quiet_since;

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{AttemptId, Condition, NewEvent, Offset, SessionId, TraceContext};
 use catga_engine::{
     Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, Limits, Metadata, RecordWrite,
     RecordedAnswer,
 };
+use catga_vocabulary::{AttemptId, Condition, NewEvent, Offset, SessionId, TraceContext};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;

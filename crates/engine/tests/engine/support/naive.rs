@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use catga_core::{AttemptId, Condition, MessageId, Offset, SessionId, StreamName, Tag, Timestamp};
 use catga_engine::{
     Directive, EVENT_CONDITIONS, Effect, Entry, IdempotencyKey, InvalidEffect, Limits, Lookup,
     Verdict,
+};
+use catga_vocabulary::{
+    AttemptId, Condition, MessageId, Offset, SessionId, StreamName, Tag, Timestamp,
 };
 
 pub(crate) struct Counted {

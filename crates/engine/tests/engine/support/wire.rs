@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::AttemptId;
+use catga_vocabulary::AttemptId;
 use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
@@ -275,8 +275,8 @@ impl From<&catga_engine::Effect> for Effect {
     }
 }
 
-impl From<catga_core::MessageId> for MessageId {
-    fn from(id: catga_core::MessageId) -> Self {
+impl From<catga_vocabulary::MessageId> for MessageId {
+    fn from(id: catga_vocabulary::MessageId) -> Self {
         Self { session: id.session.0, sequence: id.sequence }
     }
 }
@@ -291,7 +291,7 @@ fn answer(answer: &catga_engine::RecordedAnswer) -> Option<Answer> {
     Some(Answer { kind: Some(kind) })
 }
 
-fn event(event: &catga_core::NewEvent) -> Event {
+fn event(event: &catga_vocabulary::NewEvent) -> Event {
     Event {
         stream: event.stream.to_string(),
         name: event.name.to_string(),
@@ -305,8 +305,8 @@ fn record(write: &catga_engine::RecordWrite) -> Record {
     Record { key: write.key.to_string(), value: write.value.clone() }
 }
 
-fn condition(condition: &catga_core::Condition) -> Condition {
-    use catga_core::Condition::{
+fn condition(condition: &catga_vocabulary::Condition) -> Condition {
+    use catga_vocabulary::Condition::{
         EventsQuiet, RecordAt, StreamAbsent, StreamAt, TagQuiet, WrittenBy,
     };
     let kind = match condition {

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{LinkedAggregate, Shape, linked_aggregates, linked_events};
 use catga_runtime::{EntryKind, Inventory, StoredCatalog};
+use catga_vocabulary::{LinkedAggregate, Shape, linked_aggregates, linked_events};
 use serde::Serialize;
 
 /// The prefix of Catga's own streams, which are in each executable.

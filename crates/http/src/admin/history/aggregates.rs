@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use catga_core::{Aggregate, Fault, StreamName};
 use catga_host::BoxFuture;
 use catga_monitor::ScanBudget;
 use catga_runtime::{At, Node, PastState, StateError};
+use catga_vocabulary::{Aggregate, Fault, StreamName};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 use axum::http::Request;
-use catga_core::{Offset, Position};
 use catga_fuzz::Choices;
 use catga_runtime::HistoryCursor;
+use catga_vocabulary::{Offset, Position};
 
 use super::parameters::{self, Parameters, Point};
 use super::{NextPage, Rejection};

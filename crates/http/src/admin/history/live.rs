@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use catga_core::{Fault, FaultCode};
 use catga_host::timeout;
 use catga_runtime::{Events, HistoryCursor, LiveEvents, Node};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::stream::unfold;
 use tokio::sync::OwnedSemaphorePermit;
 

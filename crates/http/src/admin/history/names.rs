@@ -1,7 +1,7 @@
 //! Finds the streams and tags that operators name. A key may be written as the program has it, or as a name shows it.
 
-use catga_core::{Fault, StreamName, Tag};
 use catga_runtime::{Events, Node, StateError};
+use catga_vocabulary::{Fault, StreamName, Tag};
 
 use super::Rejection;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Aggregate, Fault, FaultCode, Offset, StreamName};
 use catga_monitor::ScanBudget;
 use catga_runtime::{At, Node, StateError, Trails};
+use catga_vocabulary::{Aggregate, Fault, FaultCode, Offset, StreamName};
 use serde::Serialize;
 use serde_json::Value;
 

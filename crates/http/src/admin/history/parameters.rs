@@ -1,6 +1,6 @@
 use axum::http::request::Parts;
-use catga_core::{Position, Timestamp};
 use catga_runtime::{At, HistoryCursor};
+use catga_vocabulary::{Position, Timestamp};
 
 use super::{NextPage, Rejection};
 use crate::base::invalid::Invalid;

@@ -1,6 +1,6 @@
 use axum::http::StatusCode;
-use catga_core::{Fault, FaultCode};
 use catga_runtime::StateError;
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::base::invalid::Invalid;
 use crate::response::problem::Problem;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use catga_core::{Offset, Position};
 use catga_host::timeout;
 use catga_monitor::{WrongPosition, find_id, recent_streams};
 use catga_runtime::Trails;
+use catga_vocabulary::{Offset, Position};
 
 use super::parameters::{self, Parameters};
 use super::{EVENTS, Rejection};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use catga_core::StreamName;
 use catga_runtime::{At, StateError};
+use catga_vocabulary::StreamName;
 use serde::Serialize;
 
 use super::difference::changes;

@@ -1,6 +1,6 @@
-use catga_core::{Offset, RecordedEvent, StreamName, TraceContext};
 use catga_monitor::EffectJob;
 use catga_runtime::{Node, payload_json_in};
+use catga_vocabulary::{Offset, RecordedEvent, StreamName, TraceContext};
 use serde::Serialize;
 use serde_json::Value;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::Fault;
 use catga_runtime::{
     Node, SagaCount, SagaFilter, SagaGroups, SagaScope, SagaState, SagasSeen, SearchText,
 };
+use catga_vocabulary::Fault;
 use serde::Serialize;
 
 use crate::Role;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::extract::{FromRequestParts, OptionalFromRequestParts};
 use axum::http::request::Parts;
-use catga_core::{Context, Fault};
+use catga_vocabulary::{Context, Fault};
 use tokio::sync::Notify;
 
 use super::{AccessError, Guard};

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode};
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::auth::challenge;
 use crate::response::problem::Problem;

@@ -6,9 +6,9 @@ use axum::http::HeaderMap;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::Fault;
-use catga_core::key_owners::GUEST;
 use catga_runtime::APPLICATION_PREFIX;
+use catga_vocabulary::Fault;
+use catga_vocabulary::key_owners::GUEST;
 
 use super::{Access, AccessError, Policy, cross_site};
 use crate::auth::callers::{Proof, Throttle, bearer};

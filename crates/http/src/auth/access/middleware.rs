@@ -9,8 +9,8 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::CurrentCall;
-use catga_core::key_owners::{OF_CLIENT, OF_REQUEST};
+use catga_vocabulary::CurrentCall;
+use catga_vocabulary::key_owners::{OF_CLIENT, OF_REQUEST};
 use hyper::body::Frame;
 
 use super::caller::{AuthenticatedCaller, CallerWanted, headers_of_caller};
@@ -114,7 +114,7 @@ fn call_of_client(guard: &Guard, principal: Option<Arc<str>>) -> CurrentCall {
     if !guard.access.knows_callers {
         return CurrentCall::NONE;
     }
-    let mut context = catga_core::Context::current();
+    let mut context = catga_vocabulary::Context::current();
     context.principal = principal.or(context.principal);
     CurrentCall::of_request(&context, OF_CLIENT)
 }

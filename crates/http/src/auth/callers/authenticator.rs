@@ -1,11 +1,11 @@
 use std::time::Duration;
 
 use axum::http::request::Parts;
-use catga_core::{
-    CatchPanic, DomainError, Failure, Fault, RejectionKind, SideEffects, count_side_effects,
-};
 use catga_host::{BoxFuture, timeout};
 use catga_runtime::Node;
+use catga_vocabulary::{
+    CatchPanic, DomainError, Failure, Fault, RejectionKind, SideEffects, count_side_effects,
+};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 
 use super::{Found, Principal, Tenants, Throttle, Verifier};

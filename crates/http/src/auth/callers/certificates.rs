@@ -3,8 +3,8 @@ use std::future;
 use std::sync::Arc;
 
 use axum::http::request::Parts;
-use catga_core::Grants;
 use catga_host::BoxFuture;
+use catga_vocabulary::Grants;
 use utoipa::openapi::security::SecurityScheme;
 
 use super::selection::Selection;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::key_owners::OF_CALLER;
-use catga_core::{Context, Grants, Timestamp};
+use catga_vocabulary::key_owners::OF_CALLER;
+use catga_vocabulary::{Context, Grants, Timestamp};
 
 /// The longest id, tenant and prefix.
 const NAME_BYTES_MAX: usize = 255;

@@ -1,7 +1,7 @@
 //! The OpenAPI description of a route that serves events.
 
 use axum::http::Method;
-use catga_core::KeyKind;
+use catga_vocabulary::KeyKind;
 use utoipa::PartialSchema;
 
 use super::Document;

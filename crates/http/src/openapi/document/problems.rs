@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 use serde_json::Value;
 
 use super::Document;

@@ -5,8 +5,8 @@
 
 use std::io::Write;
 
-use catga_core::secret_fields::{SecretFields, with_blank_passwords};
-use catga_core::{FieldFaults, Message};
+use catga_vocabulary::secret_fields::{SecretFields, with_blank_passwords};
+use catga_vocabulary::{FieldFaults, Message};
 use serde_json::Error;
 use serde_json::de::SliceRead;
 

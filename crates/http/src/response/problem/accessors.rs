@@ -1,7 +1,7 @@
 //! What a program reads from a problem. It is what the problem document has, so it may be shown to the caller.
 
 use axum::http::StatusCode;
-use catga_core::{FieldFault, Outcome};
+use catga_vocabulary::{FieldFault, Outcome};
 
 use super::Problem;
 use crate::base::invalid::Invalid;

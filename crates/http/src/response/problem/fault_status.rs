@@ -1,5 +1,5 @@
 use axum::http::StatusCode;
-use catga_core::{Fault, FaultCode, RejectionKind};
+use catga_vocabulary::{Fault, FaultCode, RejectionKind};
 
 pub(crate) fn of_fault(fault: &Fault) -> StatusCode {
     of_number(fault.status())
@@ -20,7 +20,7 @@ pub(crate) fn of_number(status: u16) -> StatusCode {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::Outcome;
+    use catga_vocabulary::Outcome;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The reasons for which a request gets a problem document.
 
-use catga_core::{Failure, Fault};
+use catga_vocabulary::{Failure, Fault};
 
 use super::exchange::Exchange;
 use crate::auth::access::AccessError;

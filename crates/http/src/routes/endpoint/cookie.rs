@@ -10,7 +10,7 @@ use axum::http::HeaderValue;
 use axum::http::header::{CACHE_CONTROL, SET_COOKIE};
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::{CallError, Endpoint};
 use crate::SecretToken;

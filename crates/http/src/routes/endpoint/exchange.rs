@@ -1,8 +1,8 @@
 //! Holds the message and the answer of one request, so that the endpoint needs to know neither type.
 
-use catga_core::{Answer, Command, Failure, Fault, Query, Replied, Request};
 use catga_host::BoxFuture;
 use catga_runtime::{CallOptions, Node, RecordedCall, RecordedRequest};
+use catga_vocabulary::{Answer, Command, Failure, Fault, Query, Replied, Request};
 use futures_util::FutureExt;
 
 use crate::request::call_headers::CallHeaders;

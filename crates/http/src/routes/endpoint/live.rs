@@ -8,8 +8,8 @@ use axum::http::header::{IF_NONE_MATCH, VARY};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method};
 use axum::response::Response;
-use catga_core::{CatchPanic, Context, Fault, FaultCode, Position, ReadLevel};
 use catga_host::timeout;
+use catga_vocabulary::{CatchPanic, Context, Fault, FaultCode, Position, ReadLevel};
 use futures_util::stream::unfold;
 
 use super::{CallError, Endpoint};

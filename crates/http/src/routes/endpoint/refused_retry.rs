@@ -2,8 +2,8 @@
 
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::{Answer, Fault};
 use catga_runtime::{EarlierRun, RouteKeys, SentRequest};
+use catga_vocabulary::{Answer, Fault};
 
 use super::exchange::Exchange;
 use super::{CallError, Endpoint};

@@ -7,8 +7,8 @@ use axum::http::HeaderValue;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::response::Response;
-use catga_core::{Answer, CatchPanic, Failure, Fault, FaultCode, Outcome, Report};
 use catga_runtime::RecordedCall;
+use catga_vocabulary::{Answer, CatchPanic, Failure, Fault, FaultCode, Outcome, Report};
 use sha2::{Digest, Sha256};
 
 use super::{AnswerRoute, CallError, Endpoint};

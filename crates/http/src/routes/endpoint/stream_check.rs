@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use axum::extract::{FromRequestParts, RawPathParams};
 use axum::http::Uri;
 use axum::http::request::Parts;
-use catga_core::{Context, Failure, Query};
 use catga_host::BoxFuture;
 use catga_runtime::CallOptions;
+use catga_vocabulary::{Context, Failure, Query};
 use serde_json::value::RawValue;
 
 use super::{CallError, Endpoint};

@@ -1,7 +1,7 @@
-use catga_core::{
+use catga_runtime::{HistoryCursor, Node, payload_json};
+use catga_vocabulary::{
     Aggregate, Decryption, EventVisitor, Fault, FaultCode, RecordedEvent, StreamEvent, StreamPlace,
 };
-use catga_runtime::{HistoryCursor, Node, payload_json};
 use serde::Serialize;
 
 use crate::response::event_json::EventJson;

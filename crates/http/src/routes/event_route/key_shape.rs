@@ -1,6 +1,6 @@
 //! Fits the parameters of a path to the key of a stream.
 
-use catga_core::{Aggregate, EventVisitor, KeyKind, StreamEvent, StreamKey, StreamPlace};
+use catga_vocabulary::{Aggregate, EventVisitor, KeyKind, StreamEvent, StreamKey, StreamPlace};
 
 use crate::base::invalid::Invalid;
 

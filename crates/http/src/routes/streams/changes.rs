@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Offset, Position};
 use catga_host::{Host, Task, timeout};
 use catga_runtime::Node;
+use catga_vocabulary::{Offset, Position};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

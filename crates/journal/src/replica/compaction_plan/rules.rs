@@ -10,8 +10,8 @@
 //! - Retries need the code and the version of an answer, which are deletions.
 
 use bytes::Bytes;
-use catga_core::{Fault, Offset, StreamName, Timestamp};
 use catga_engine::{FixedMap, RecordWrite, RecordedAnswer};
+use catga_vocabulary::{Fault, Offset, StreamName, Timestamp};
 
 use crate::HistoryReaders;
 use crate::replica::reads;

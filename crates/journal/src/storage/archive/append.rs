@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::Archive;
 use super::record_writer::RecordWriter;

@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_core::payload_hash;
 use catga_host::Files;
+use catga_vocabulary::payload_hash;
 
 use super::block::{BLOCK_BYTES, BLOCK_BYTES_MAX, BlockEncoder};
 use super::locations::LOCATIONS_PER_FRAME;

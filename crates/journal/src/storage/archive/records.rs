@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::block::Block;
 use super::segment_verifier::{SegmentVerifier, record};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use catga_core::Offset;
 use catga_host::Open;
+use catga_vocabulary::Offset;
 
 use super::tail::TailSegment;
 use super::{Archive, ArchiveManifest, CorruptSegments, SealedSegment, SegmentName, TailState};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::record_writer::RecordWriter;
 use super::{Archive, SealedSegment, SegmentName};

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
 use catga_host::{Disk, Files, Open};
+use catga_vocabulary::Offset;
 use tempfile::TempDir;
 
 use super::manifest::ArchiveManifest;

@@ -1,11 +1,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, MessageId, Offset, Position, RecordedEvent, Timestamp};
 use catga_engine::{
     Applied, Engine, Entry, Limits, MemoryState, Metadata, RecordedAnswer, Verdict,
 };
 use catga_host::Files;
+use catga_vocabulary::{Fault, FaultCode, MessageId, Offset, Position, RecordedEvent, Timestamp};
 
 use super::format::Checkpoint;
 use super::storage_fault;

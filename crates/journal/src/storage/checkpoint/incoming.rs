@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::local_pieces::LocalPieces;
 use super::manifest::Piece;

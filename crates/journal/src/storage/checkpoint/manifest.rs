@@ -5,7 +5,7 @@
 //! and hash; the manifest of the archive; XXH3 of all that.
 
 use bytes::{Buf, Bytes};
-use catga_core::{Offset, payload_hash};
+use catga_vocabulary::{Offset, payload_hash};
 
 use super::DurableState;
 use crate::LogIndex;

@@ -2,8 +2,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use catga_core::{Fault, FaultCode};
 use catga_host::{File, Open};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::local_pieces::LocalPieces;
 use super::manifest::{Manifest, Piece};

@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::{BoxFuture, Files};
+use catga_vocabulary::Fault;
 
 use super::replacement::ReplacementSegment;
 use super::storage_fault;

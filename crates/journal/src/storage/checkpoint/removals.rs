@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use catga_core::Timestamp;
 use catga_host::Host;
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

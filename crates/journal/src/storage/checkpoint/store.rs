@@ -3,8 +3,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use catga_core::Offset;
 use catga_host::{Files, Open};
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 
 use super::DurableState;

@@ -1,8 +1,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset, SessionId};
 use catga_host::{Disk, Files, Open};
+use catga_vocabulary::{Fault, Offset, SessionId};
 use tempfile::TempDir;
 
 use super::{DumpedEffect, dump_history, verify_history};

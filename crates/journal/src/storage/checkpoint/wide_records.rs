@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{Offset, StreamName};
+use catga_vocabulary::{Offset, StreamName};
 use parking_lot::Mutex;
 
 use crate::storage::record::Record;

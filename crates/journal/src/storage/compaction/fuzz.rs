@@ -1,5 +1,5 @@
 use bytes::Bytes;
-use catga_core::{Offset, SessionId, payload_hash};
+use catga_vocabulary::{Offset, SessionId, payload_hash};
 
 use super::{CompactionRequest, Fate, PlanReader, PlanWriter, Removal};
 use crate::conformance::Random;

@@ -1,8 +1,8 @@
 //! The keys and values of heads in the index.
 
 use bytes::{Buf, Bytes};
-use catga_core::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag};
 use catga_engine::{IdempotencyKey, KeyHead, RecordHead, StreamHead};
+use catga_vocabulary::{AttemptId, MessageId, Offset, SessionId, StreamName, Tag};
 use sha2::{Digest, Sha256};
 use smallvec::SmallVec;
 

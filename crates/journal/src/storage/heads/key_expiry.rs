@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::Offset;
 use catga_engine::{IdempotencyKey, KeyHead, MemoryState, RememberedKeys, State};
+use catga_vocabulary::Offset;
 
 /// The maximum number of expired keys that one entry removes, to bound its cost. An entry adds at most as many keys.
 const REMOVED_PER_ENTRY: usize = 256;

@@ -1,7 +1,7 @@
 //! Looks up the marks of streams. A mark names the first event that is not forgotten.
 
-use catga_core::{Offset, RecordedEvent, StreamName};
 use catga_engine::FixedMap;
+use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 
 use super::{Heads, RecordLookup, record_head};
 use crate::KeptFrom;

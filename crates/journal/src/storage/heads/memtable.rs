@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
-use catga_core::{Offset, StreamName};
 use catga_engine::{MemoryState, RecordHead, State};
+use catga_vocabulary::{Offset, StreamName};
 
 use super::format::{
     FORGOTTEN_UPTO, RECORD, STREAM, TAG, encode_key, encode_record, encode_stream, key,

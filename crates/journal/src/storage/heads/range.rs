@@ -1,7 +1,7 @@
 //! Reads records in the order of their keys, from all layers of the heads.
 
-use catga_core::StreamName;
 use catga_engine::{RecordHead, State};
+use catga_vocabulary::StreamName;
 
 use super::format::{RECORD, decode_record, key};
 use super::{Heads, Memtable, OlderLayers};

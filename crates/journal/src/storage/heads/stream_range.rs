@@ -6,8 +6,8 @@
 
 use std::ops::ControlFlow;
 
-use catga_core::StreamName;
 use catga_engine::NameList;
+use catga_vocabulary::StreamName;
 
 use super::format::{STREAM, key};
 use super::{Heads, OlderLayers, stream_head};

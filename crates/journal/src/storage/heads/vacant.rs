@@ -1,7 +1,7 @@
 //! Spares new streams their lookups in the index. Ids mostly rise with time, so the name of a new stream follows all
 //! names of its category there.
 
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 
 use super::format::{STREAM, key};
 use crate::storage::index::Index;

@@ -1,7 +1,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent, StreamName};
+use catga_vocabulary::{Offset, RecordedEvent, StreamName};
 
 use super::{History, StoredEvent};
 use crate::storage::stream_walk::{StreamWalk, WalkEnd, WalkFrom};

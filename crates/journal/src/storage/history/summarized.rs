@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use catga_core::{MessageId, Offset, Timestamp};
 use catga_engine::{Effect, Metadata};
+use catga_vocabulary::{MessageId, Offset, Timestamp};
 
 use super::{History, StoredEffect};
 use crate::storage::summaries::Summarized;

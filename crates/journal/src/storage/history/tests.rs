@@ -1,5 +1,5 @@
-use catga_core::{SessionId, TraceContext};
 use catga_engine::Directive;
+use catga_vocabulary::{SessionId, TraceContext};
 
 use super::*;
 use crate::Filter;

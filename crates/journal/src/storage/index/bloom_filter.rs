@@ -1,7 +1,7 @@
 //! A Bloom filter over keys (CACM 1970), with double hashing (Kirsch and
 //! Mitzenmacher, ESA 2006).
 
-use catga_core::payload_hash;
+use catga_vocabulary::payload_hash;
 
 /// A filter with a false positive rate below one percent.
 pub(crate) type BloomFilter = Filter<10, 7>;

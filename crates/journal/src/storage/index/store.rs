@@ -41,8 +41,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
 use catga_host::Files;
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 use prost::Message;
 

@@ -5,8 +5,8 @@
 //! each that is set if it is removed, lowest bit first.
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{AttemptId, Offset, Tag};
 use catga_engine::{Metadata, RecordedAnswer};
+use catga_vocabulary::{AttemptId, Offset, Tag};
 
 use super::Record;
 use crate::storage::compaction::{Fate, Removal};

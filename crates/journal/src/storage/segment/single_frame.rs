@@ -58,7 +58,7 @@ pub(crate) fn encode_whole(
     (position, note): (u64, u64),
     payload: &[u8],
 ) -> Vec<u8> {
-    let salt = catga_core::payload_hash(payload);
+    let salt = catga_vocabulary::payload_hash(payload);
     let mut bytes = Head { kind, first: position, salt, note }.encode().to_vec();
     put(&mut bytes, salt, HEAD_BYTES as u64, FrameKind::OWNER, position, &[payload]);
     bytes

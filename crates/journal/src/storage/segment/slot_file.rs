@@ -49,7 +49,7 @@ impl SlotFile {
         record: &[u8],
     ) -> Result<Self, SegmentError> {
         let new = super::single_frame::unfinished(files, path).at(path)?;
-        let salt = catga_core::payload_hash(record);
+        let salt = catga_vocabulary::payload_hash(record);
         let head = Head { kind, first: 0, salt, note: 0 };
         let file = files.open(&new, Open::Create).at(path)?;
         let reader = SegmentReader::new(Arc::clone(&file), Arc::new(path.to_owned()), head);

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{MessageId, Offset, payload_hash};
+use catga_vocabulary::{MessageId, Offset, payload_hash};
 
 use super::Summarized;
 use super::summary::{Block, Summary, filter_of, put_filter, take_filter};
@@ -74,8 +74,8 @@ impl Summary<Causes> {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::SessionId;
     use catga_engine::Effect;
+    use catga_vocabulary::SessionId;
 
     use super::*;
     use crate::storage::summaries::SummaryBuilder;

@@ -1,7 +1,7 @@
 use std::borrow::Cow;
 
-use catga_core::{MessageId, Timestamp};
 use catga_engine::{Effect, Metadata};
+use catga_vocabulary::{MessageId, Timestamp};
 
 /// What summaries read of an effect, whether it is decoded or in the history in memory.
 pub(crate) trait Summarized {

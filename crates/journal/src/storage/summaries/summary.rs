@@ -6,7 +6,7 @@
 use std::fmt::Debug;
 
 use bytes::{Buf, BufMut};
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::Summarized;
 use crate::storage::index::bloom_filter::Filter;

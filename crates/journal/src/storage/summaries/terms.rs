@@ -2,7 +2,7 @@
 //! time of its events.
 
 use bytes::{Buf, BufMut};
-use catga_core::{Offset, payload_hash};
+use catga_vocabulary::{Offset, payload_hash};
 
 use super::Summarized;
 use super::summary::{Block, Summary, filter_of, put_filter, take_filter};

@@ -4,7 +4,7 @@
 //! A file has no word in readable form, but can confirm a guess. So a compaction, which removes forgotten events, also
 //! removes the summaries of their words.
 
-use catga_core::{Offset, payload_hash};
+use catga_vocabulary::{Offset, payload_hash};
 
 use super::Summarized;
 use super::summary::{Block, Summary, filter_of, put_filter, take_filter};

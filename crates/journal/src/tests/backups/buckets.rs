@@ -1,7 +1,7 @@
 //! Backups in a store without a lock.
 
-use catga_core::Timestamp;
 use catga_host::BoxFuture;
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 
 use super::bucket::Bucket;

@@ -1,7 +1,7 @@
 //! Backups that are kept by their age.
 
 use bytes::Bytes;
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::bucket::Bucket;
 use super::*;

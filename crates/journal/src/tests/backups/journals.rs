@@ -1,6 +1,6 @@
 //! A directory with the backups of several journals.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::bucket::Bucket;
 use super::*;

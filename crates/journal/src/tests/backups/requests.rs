@@ -1,6 +1,6 @@
 //! What a bucket with many backups costs in requests.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::bucket::Bucket;
 use super::*;

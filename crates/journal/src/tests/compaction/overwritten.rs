@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use catga_core::StreamName;
 use catga_engine::{RecordHead, RecordWrite, RecordedAnswer};
 use catga_host::Open;
+use catga_vocabulary::StreamName;
 
 use super::*;
 use crate::storage::archive::SealedSegment;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{RecordedEvent, StreamName};
 use catga_runtime::{DecodedSagaEvent, SagaName, Trails};
+use catga_vocabulary::{RecordedEvent, StreamName};
 use serde_json::Value;
 
 use super::{Index, Placement, Run, named, short};

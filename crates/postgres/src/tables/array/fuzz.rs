@@ -1,5 +1,5 @@
-use catga_core::SqlValue;
 use catga_fuzz::Choices;
+use catga_vocabulary::SqlValue;
 
 use super::read;
 

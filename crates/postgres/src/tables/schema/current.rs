@@ -1,4 +1,4 @@
-use catga_core::TablePlace;
+use catga_vocabulary::TablePlace;
 use parking_lot::Mutex;
 
 use super::name::{current_name, quoted, schema_name};

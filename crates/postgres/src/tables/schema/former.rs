@@ -1,4 +1,4 @@
-use catga_core::{TableError, TablePlace};
+use catga_vocabulary::{TableError, TablePlace};
 use tokio_postgres::Error;
 
 use super::name::{parse, quoted, schema_name};

@@ -1,4 +1,4 @@
-use catga_core::{TablePlace, payload_hash};
+use catga_vocabulary::{TablePlace, payload_hash};
 
 /// PostgreSQL truncates names at 63 bytes (`NAMEDATALEN`), so longer ones could collide. The version and the
 /// incarnation take up to 28 of these bytes.

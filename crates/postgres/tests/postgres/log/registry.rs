@@ -1,9 +1,9 @@
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_postgres::{Postgres, Registry};
 use catga_servers::{Postgres as Server, PostgresPair};
 use catga_tape::{Address, InstanceId, StoreError};
+use catga_vocabulary::NodeName;
 
 use crate::table::{admin, execute, server};
 

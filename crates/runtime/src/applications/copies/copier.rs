@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Context, Fault, Offset, StreamName, Timestamp};
+use catga_vocabulary::{Context, Fault, Offset, StreamName, Timestamp};
 
 use super::cursor::{self, Cursor, Moved};
 use super::effects::{self, LocalEffect, TranslatedPage};

@@ -7,8 +7,8 @@
 //! the cursor event of the one before it. And the earlier places are kept, so that a [resumption](super::resumption)
 //! can go back to one of them after the source has lost events.
 
-use catga_core::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Condition, Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use prost::Message;
 
 use super::page::SourcePlace;

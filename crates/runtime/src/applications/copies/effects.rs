@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{
+use catga_vocabulary::{
     Boundary, Context, EventMeta, Fault, FaultCode, NewEvent, Position, RecordedEvent, StreamName,
     Tag, Timestamp,
 };
@@ -18,9 +18,9 @@ use crate::base::context::last_event;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;
 use crate::command::commit::Writes;
+use crate::command::jobs::Cause;
 use crate::command::people::check_unshared;
 use crate::command::people::keys::{RecordedPerson, person_erased};
-use crate::command::sends::Cause;
 use crate::command::streams::boundaries::add_boundary;
 
 /// An effect for the importer's journal that is not committed yet.
@@ -101,7 +101,7 @@ impl Translation<'_> {
 
         for mut person in effect.erased {
             // The two applications may have stored a tenant's person under different ids.
-            let (plain_id, tenant) = catga_core::split_owner(&person);
+            let (plain_id, tenant) = catga_vocabulary::split_owner(&person);
             let tenant = tenant.map(String::from).or_else(|| effect.context.tenant.clone());
             if tenant.is_some() && self.commands.node.has_tenants() {
                 let scope = TenantScope::Of(tenant.as_deref().map(Into::into));

@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use catga_core::{
+use catga_vocabulary::{
     EventShape, EventVisitor, RecordedEvent, Stream, StreamEvent, StreamName, StreamPlace,
     panic_message,
 };

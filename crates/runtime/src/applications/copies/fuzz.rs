@@ -1,7 +1,7 @@
 //! Fuzzes the splitting of a page into parts, and the check that the parts fit together.
 
-use catga_core::MessageId;
 use catga_fuzz::Choices;
+use catga_vocabulary::MessageId;
 
 use super::page::{CopiedEffect, CopiedEvent, PART_BYTES, Page, SourcePlace};
 

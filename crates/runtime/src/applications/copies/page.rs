@@ -8,10 +8,10 @@
 //! releases.
 
 use bytes::Bytes;
-use catga_core::{IMPORTED_TAG, MessageId, payload_hash};
+use catga_vocabulary::{IMPORTED_TAG, MessageId, payload_hash};
 use prost::Message;
 
-use crate::command::sends::RemoteCause;
+use crate::command::jobs::RemoteCause;
 use crate::command::stored::StoredContext;
 
 /// The name of the query.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::CallRequest;
-use catga_core::{Fault, NO_CONTEXT};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, NO_CONTEXT};
 use prost::Message;
 
 use super::page::{NAME, Page, Read};

@@ -6,7 +6,7 @@
 //! then moves back to that place. The events that were copied after it stay in this journal, and are merely counted for
 //! the operator's report.
 
-use catga_core::{Fault, FaultCode, NewEvent, Offset};
+use catga_vocabulary::{Fault, FaultCode, NewEvent, Offset};
 
 use super::copier::Copier;
 use super::cursor::Moved;

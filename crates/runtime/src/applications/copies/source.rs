@@ -12,15 +12,15 @@ mod selection;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 use prost::Message;
 
 use self::selection::Selection;
 use super::event_type::EventTypes;
 use super::page::{Page, Read, SourcePlace};
 use crate::maintenance::retention::importers::{self, Importers};
+use crate::read_models::provenance::ForgottenEvents;
 use crate::scheduler::Scheduler;
-use crate::views::provenance::ForgottenEvents;
 
 /// How long a read waits for an event before it is answered with an empty page.
 pub(super) const POLL_TIME: Duration = Duration::from_secs(5);

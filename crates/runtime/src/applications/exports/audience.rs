@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_calls::{CallRequest, CallResponse};
-use catga_core::{Fault, FaultCode, Outcome};
 use catga_journal::Survives;
 use catga_telemetry::FaultTexts;
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 
 use super::callee_job::CalleeJob;
 use super::direct_call;

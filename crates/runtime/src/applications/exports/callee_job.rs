@@ -49,10 +49,10 @@ mod recorded;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode};
 use catga_engine::RecordedAnswer;
 use catga_journal::Survives;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Context, Fault, FaultCode};
 
 use self::attempt::HandlerKind;
 use super::exported::ExportedMessage;
@@ -62,9 +62,9 @@ use crate::applications::shards::passed_job;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::request::CallHeaders;
 use crate::command::admission::job_keys::{JobMark, OWNER, SENT};
+use crate::jobs::of_shard;
 use crate::node::NodeInner;
 use crate::sagas::SagaOfJob;
-use crate::sends::of_shard;
 
 /// A job older than this must not begin: it may have run already, and the journal may have forgotten its key since.
 const AGE_MAX: Duration = Duration::from_hours(7 * 24);

@@ -5,7 +5,7 @@
 //! repetition.
 
 use bytes::Bytes;
-use catga_core::{Fault, SideEffects};
+use catga_vocabulary::{Fault, SideEffects};
 
 use super::exported::ExportedMessage;
 use crate::base::context::check_incarnation;
@@ -13,7 +13,7 @@ use crate::calls::answer::{CallAnswer, Said};
 use crate::calls::origin;
 use crate::calls::request::CallHeaders;
 use crate::command::catalog::Handler;
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 use crate::node::NodeInner;
 use crate::node::route_keys::admit_passed_request;
 

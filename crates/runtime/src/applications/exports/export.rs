@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use catga_calls::{CallTransport, check_application, check_message};
-use catga_core::{DeclaredContract, Request, RequestVisitor};
+use catga_vocabulary::{DeclaredContract, Request, RequestVisitor};
 
 use super::exported::ExportedMessage;
 use crate::applications::copies::event_type::EventTypes;
@@ -81,7 +81,7 @@ impl Export {
 
     /// Lets the callers decrypt personal data of this application, and learn which people this application erases.
     ///
-    /// Without it, only other shards may send a message with a [`Personal`](catga_core::Personal), since a handler
+    /// Without it, only other shards may send a message with a [`Personal`](catga_vocabulary::Personal), since a handler
     /// could decrypt the data of any person for its caller.
     pub fn people(mut self) -> Self {
         self.has_people = true;
@@ -163,4 +163,4 @@ impl Export {
     }
 }
 
-catga_core::debug_struct!(Export, |export| callers: export.callers, over: export.transport);
+catga_vocabulary::debug_struct!(Export, |export| callers: export.callers, over: export.transport);

@@ -11,13 +11,13 @@ mod body;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_journal::RecordedOutcome;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{
     Answer, CallSite, Context, DomainError, EncodedRejection, Envelope, Fault, FaultCode, Format,
     Offset, Outcome, Position, ReadLevel, Request,
 };
-use catga_host::BoxFuture;
-use catga_journal::RecordedOutcome;
 
 use self::body::malformed;
 use crate::applications::imports::dispatch::is_command;
@@ -29,8 +29,8 @@ use crate::calls::request::{CallHeaders, DEADLINE_MAX};
 use crate::calls::saga_polls::BRIEF_WAIT;
 use crate::command::catalog::Handler;
 use crate::command::durable::CommandVersions;
+use crate::command::jobs::{Cause, CurrentJob};
 use crate::command::schemas::CommandSchemas;
-use crate::command::sends::{Cause, CurrentJob};
 use crate::node::NodeInner;
 use crate::node::call::future::CallFuture;
 use crate::node::call::limited;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use catga_calls::{CallHandler, CallRequest, CallResponse};
-use catga_core::{Fault, Position};
+use catga_vocabulary::{Fault, Position};
 
 use super::medium::Medium;
 use crate::Node;

@@ -11,8 +11,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use catga_calls::{CallHandler, CallRequest, CallResponse, header};
-use catga_core::{CatchPanic, Fault, FaultCode, Outcome};
 use catga_host::{BoxFuture, Host};
+use catga_vocabulary::{CatchPanic, Fault, FaultCode, Outcome};
 use tokio::sync::oneshot;
 
 use super::audience::Audience;

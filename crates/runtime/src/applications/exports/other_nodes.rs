@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Outcome};
 use catga_host::timeout;
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 use futures_util::future::join_all;
 use prost::Message;
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;

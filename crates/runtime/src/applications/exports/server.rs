@@ -19,9 +19,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use catga_calls::CallTransport;
-use catga_core::Offset;
 use catga_host::{Host, Task, timeout};
 use catga_journal::Watermark;
+use catga_vocabulary::Offset;
 use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{Semaphore, oneshot};

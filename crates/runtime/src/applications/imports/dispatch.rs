@@ -12,13 +12,13 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use catga_calls::{CallRequest, header};
-use catga_core::saga::StepResult;
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{
     Answer, Call, CallSite, CatchPanic, Context, Dispatch, Envelope, Fault, FaultCode, Kind, Layer,
     MessageId, NO_CONTEXT, Outcome, ReadLevel, Report, Request, Shape, Slot, check, within_layers,
 };
-use catga_host::BoxFuture;
-use catga_journal::failpoints::Failpoint;
 
 use crate::applications::shards::passed_call;
 use crate::base::metrics::HandlerMetrics;
@@ -27,7 +27,7 @@ use crate::calls::{Calls, ImportRecord, Link, Repeat, request, saga_polls};
 use crate::command::admission::{Rehashed, key_retention_ms};
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::durable::encoding::{Payload, payload, rehash};
-use crate::command::sends::{CauseOfJob, CurrentJob, RemoteCause};
+use crate::command::jobs::{CauseOfJob, CurrentJob, RemoteCause};
 use crate::sagas::step_slots;
 
 /// If a subscriber, a send or a saga step makes a direct call and finds the callee down, its next attempt is postponed
@@ -240,7 +240,7 @@ impl Callee {
         if let Some(wait) = wait_of_callee {
             CallSite::postpone(wait);
         }
-        catga_core::count_side_effects(answer.has_side_effects.into());
+        catga_vocabulary::count_side_effects(answer.has_side_effects.into());
 
         match &result {
             StepResult::Fault(fault) if fault.code() == FaultCode::DependencyUnavailable => {
@@ -260,8 +260,8 @@ impl Callee {
             _ if repeat == Repeat::Command => {
                 CallSite::note_call();
                 // `note_call` also counts a side effect. Take that back, or the command would count twice: `count_call`
-                // in `catga_core` counts each command that a handler sends, unless it was not executed.
-                catga_core::count_side_effects(-1);
+                // in `catga_vocabulary` counts each command that a handler sends, unless it was not executed.
+                catga_vocabulary::count_side_effects(-1);
             }
             _ => {}
         }

@@ -6,8 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
 use catga_host::BoxFuture;
+use catga_vocabulary::{CallSite, Fault, FaultCode, Format, NO_CONTEXT, Personal, Wire};
 
 use super::lost_jobs;
 use super::resume::{Comparison, Lost, resume};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use std::{fmt, slice};
 
 use catga_calls::{CallTransport, check_application, check_message};
-use catga_core::{Contract, ContractList, DeclaredContract, RequestVisitor};
+use catga_vocabulary::{Contract, ContractList, DeclaredContract, RequestVisitor};
 
 use crate::applications::copies::copier::Copier;
 use crate::applications::copies::cursor;

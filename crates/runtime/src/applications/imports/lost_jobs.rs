@@ -16,8 +16,8 @@ pub(super) mod by_callee;
 mod by_caller;
 pub(crate) mod query;
 
-use catga_core::{Fault, Offset, Position, Timestamp};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, Position, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::resume::Lost;

@@ -5,8 +5,8 @@
 //! it. Sends and steps to the callee then wait, and so does the copying of its events. The operator's command
 //! `imports lost` lists the losses, and `imports resume` stores them and records the new incarnation.
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 use serde::Serialize;
 
 use super::lost_jobs::{LostJob, by_callee};

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::timeout;
+use catga_vocabulary::Fault;
 
 use super::resume::resume;
 use crate::applications::CheckedImport;

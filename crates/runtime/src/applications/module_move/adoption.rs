@@ -14,9 +14,9 @@
 //!
 //! Either way, the record of the move is then removed.
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::jobs::{OpenJob, OpenJobs};
 use super::move_out::end_marked_jobs;

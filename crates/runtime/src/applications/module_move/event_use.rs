@@ -9,8 +9,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NO_CONTEXT, Offset};
 use catga_journal::Filter;
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT, Offset};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 

@@ -1,18 +1,18 @@
 //! Lists the open jobs (sagas and sends) of a journal, and marks or ends those that the move of a module selects. A
 //! *marked* job is reserved for the module's new application, and does not run until it is unmarked.
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::StreamExt;
 
 use crate::command::Commands;
+use crate::jobs;
+use crate::jobs::SendRecord;
 use crate::sagas;
 use crate::sagas::SagaRecord;
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 use crate::scheduler::restore::{HANDED_OVER, Move};
 use crate::scheduler::{Scheduler, Tasks};
-use crate::sends;
-use crate::sends::SendRecord;
 
 /// How many jobs are changed concurrently.
 const BATCH: usize = 64;
@@ -22,7 +22,7 @@ const LISTED_MAX: usize = 100;
 
 /// A saga that has not ended, or a send that has not run.
 pub(super) struct OpenJob {
-    /// The key of the job's record, without `sagas::PREFIX` or `sends::PREFIX`.
+    /// The key of the job's record, without `sagas::PREFIX` or `jobs::PREFIX`.
     name: String,
     command: String,
     is_saga: bool,
@@ -68,7 +68,7 @@ impl OpenJobs {
             jobs.push(OpenJob { name, command, is_saga: true, is_named: false, incarnation });
         }
 
-        let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+        let mut scan = RecordScan::new(journal, jobs::PREFIX, "");
         while let Some(ScannedRecord { name, record, .. }) = scan.next::<SendRecord>().await? {
             // A send without a name is stored under its id.
             let is_named = name != record.id;
@@ -146,7 +146,7 @@ async fn apply(commands: &Commands, job: &OpenJob, change: Move<'_>) -> Result<(
         let applied = if job.is_saga {
             sagas::module_move::apply(commands, &job.name, change).await
         } else {
-            sends::module_move::apply(commands, &job.name, change).await
+            jobs::module_move::apply(commands, &job.name, change).await
         };
         if !conflicts.must_repeat(applied)? {
             return Ok(());

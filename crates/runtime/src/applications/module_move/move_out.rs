@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::jobs::{OpenJob, OpenJobs};
 use super::{HandedOver, backup_name, moving_aggregates};

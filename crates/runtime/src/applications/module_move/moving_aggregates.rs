@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, Offset};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset};
 
 use crate::calls::Calls;
 use crate::command::catalog::Handler;

@@ -7,8 +7,8 @@
 //! Commands and subscribers run as soon as a node has started, and do not wait for the operator's `resume`. So these
 //! checks cannot be left to the [adoption](super::adoption) of the moved jobs, which runs only at `resume`.
 
-use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::{backup_name, handles, is_new_program};
 use crate::calls::{HandOverRecord, ImportRecord, origin};

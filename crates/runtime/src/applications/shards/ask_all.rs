@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Failure, Fault, FaultCode, Query};
+use catga_vocabulary::{Failure, Fault, FaultCode, Query};
 use futures_util::future::join_all;
 
 use crate::{Asking, CallOptions, ImportHandle};

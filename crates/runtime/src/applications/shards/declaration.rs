@@ -4,7 +4,7 @@ use std::any::{Any, TypeId};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{Message, Request, StreamKey, StreamName};
+use catga_vocabulary::{Message, Request, StreamKey, StreamName};
 
 use super::parts::Declaration;
 use crate::base::message_type::MessageType;
@@ -206,4 +206,4 @@ impl Shards {
     }
 }
 
-catga_core::debug_struct!(Shards, |shards| name: shards.name(), applications: shards.applications());
+catga_vocabulary::debug_struct!(Shards, |shards| name: shards.name(), applications: shards.applications());

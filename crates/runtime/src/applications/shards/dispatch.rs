@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Dispatch, Envelope, Fault, Request, Slot};
+use catga_vocabulary::{Answer, Dispatch, Envelope, Fault, Request, Slot};
 
 use super::Shards;
 use super::witnesses::Witnesses;

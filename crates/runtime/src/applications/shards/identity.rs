@@ -23,9 +23,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_host::{BoxFuture, Environment, timeout};
 use catga_journal::{Journal, Survives};
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use futures_util::future::join_all;
 
 use super::{OwnShard, stored_streams};

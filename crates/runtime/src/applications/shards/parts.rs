@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use catga_core::{Aggregate, Command, Index, IndexName, Stream, StreamName, key_text};
+use catga_vocabulary::{Aggregate, Command, Index, IndexName, Stream, StreamName, key_text};
 
 use super::Shards;
 
@@ -122,7 +122,7 @@ impl Shards {
         self.declare(Kind::Lease, name.trim(), sharded)
     }
 
-    /// Declares which shard has the events with the tag `name`, and the [guards](catga_core::Tx::require) on that tag.
+    /// Declares which shard has the events with the tag `name`, and the [guards](catga_vocabulary::Tx::require) on that tag.
     /// The value of the tag is the key. A tag needs this only if the program guards or reads events by it.
     ///
     /// A `name` that ends with `*` stands for all tags whose names begin with the text before it.

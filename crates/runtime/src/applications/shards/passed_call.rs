@@ -9,7 +9,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_calls::{Headers, header};
-use catga_core::{Context, Fault, payload_hash};
+use catga_vocabulary::{Context, Fault, payload_hash};
 use prost::Message;
 
 use super::passed_job;

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use catga_core::{Call, Context, Layer};
+use catga_vocabulary::{Call, Context, Layer};
 use futures_util::future::Either;
 
 use crate::command::admission::job_keys::OWNER;

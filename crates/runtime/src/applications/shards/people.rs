@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NO_CONTEXT, split_shard_mark};
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT, split_shard_mark};
 use futures_util::future::join_all;
 use prost::Message;
 
@@ -48,7 +48,7 @@ struct Wanted {
 /// Implements `AllShards` for this node's shard, by sending the query to the other shards.
 pub(crate) struct ShardPeople(pub(crate) Arc<OwnShard>, pub(crate) Late<Calls>);
 
-catga_core::format_by!(Debug for ShardPeople, |_, f| f.write_str("ShardPeople"));
+catga_vocabulary::format_by!(Debug for ShardPeople, |_, f| f.write_str("ShardPeople"));
 
 impl AllShards for ShardPeople {
     fn own(&self) -> u16 {

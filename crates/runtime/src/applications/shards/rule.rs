@@ -13,11 +13,11 @@
 
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{
-    Condition, Fault, FaultCode, IdCheck, IndexName, Staged, StagedSend, StreamKey, StreamName, Tag,
-};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{
+    Condition, Fault, FaultCode, IdCheck, IndexName, Staged, StagedSend, StreamKey, StreamName, Tag,
+};
 
 use super::parts::{KeyOfStream, Kind, Part};
 use super::{Sharded, Shards};

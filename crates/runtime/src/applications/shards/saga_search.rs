@@ -4,8 +4,8 @@
 //! tell which shard runs the saga. So a node looks in its own journal first, and then asks all other shards at once.
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, NO_CONTEXT};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Context, Fault, FaultCode, NO_CONTEXT};
 use futures_util::future::select_all;
 use prost::Message;
 

@@ -11,8 +11,8 @@
 
 use std::ops::ControlFlow;
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use super::identity::TO_MOVE;
 use super::parts::KeyOfStream;

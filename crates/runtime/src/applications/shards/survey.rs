@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 
 use super::Shards;
 use super::parts::{KeyOfStream, Kind, Part};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Outcome};
 use catga_host::Host;
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 
 use crate::calls::{Link, ShardLink};
 

@@ -10,7 +10,7 @@
 
 use std::fmt;
 
-use catga_core::{Fault, Offset, Position};
+use catga_vocabulary::{Fault, Offset, Position};
 
 use crate::base::history_cursor::HistoryCursor;
 

@@ -1,6 +1,6 @@
 //! A dead letter of any kind, as programs and operators see it.
 
-use catga_core::{Position, StreamName, Timestamp};
+use catga_vocabulary::{Position, StreamName, Timestamp};
 
 use super::id::LetterId;
 use crate::base::error_cause::cause;

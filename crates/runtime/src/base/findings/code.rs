@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::table::DECLARATIONS;
 use crate::{Finding, FindingClass, FindingCode};

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 use prost::Message;
 
 use super::{Reason, RetryHints};

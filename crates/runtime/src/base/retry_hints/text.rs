@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 
 use super::{Reason, RetryHints};
 use crate::base::stored_texts::{split_code, split_wait};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 /// One reason why a node is not healthy.
 #[derive(Clone, Debug, PartialEq, Eq)]

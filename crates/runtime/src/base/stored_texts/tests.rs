@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::*;
 

@@ -11,8 +11,8 @@
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use catga_core::CatchPanic;
 use catga_host::timeout;
+use catga_vocabulary::CatchPanic;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::Work;

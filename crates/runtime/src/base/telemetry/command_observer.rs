@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, NodeName};
 use catga_telemetry::{FaultTexts, NodeTracer, OpenSpan, Span, SpanKind, Work};
+use catga_vocabulary::{Context, NodeName};
 use prometheus_client::metrics::counter::Counter;
 
 use super::finished::{CommandOrigin, CommandResult, FinishedCommand, PeerRun};

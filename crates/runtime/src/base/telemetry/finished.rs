@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Answer, Failure, Fault, FaultCode, MessageId, NodeName};
 use catga_telemetry::OpenSpan;
+use catga_vocabulary::{Answer, Failure, Fault, FaultCode, MessageId, NodeName};
 
 use super::stages::{PeerStages, Stages};
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use catga_core::TraceContext;
 use catga_telemetry::{NodeTracer, Span, Work};
+use catga_vocabulary::TraceContext;
 
 /// Returns the span of an attempt that began at `started` and ends now, as a child of the trace context `parent`.
 ///

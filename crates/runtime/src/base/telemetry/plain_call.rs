@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Envelope, Fault, FaultCode, TraceContext};
+use catga_vocabulary::{Context, Envelope, Fault, FaultCode, TraceContext};
 
 use super::{AnsweredCommand, CommandResult, SlowCommands};
 use crate::base::context::NodeContext;

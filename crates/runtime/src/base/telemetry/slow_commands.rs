@@ -5,8 +5,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use catga_core::{Context, FaultCode, MessageId, NodeName, Position};
 use catga_telemetry::{NodeTracer, SLOW_THRESHOLD};
+use catga_vocabulary::{Context, FaultCode, MessageId, NodeName, Position};
 use parking_lot::Mutex;
 
 use super::{CommandResult, Stopwatch};

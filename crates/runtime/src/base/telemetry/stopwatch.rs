@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, CurrentCall, MessageId, NodeName};
 use catga_journal::{Committed, Journal};
 use catga_telemetry::OpenSpan;
+use catga_vocabulary::{Context, CurrentCall, MessageId, NodeName};
 use parking_lot::Mutex;
 
 use super::CommandObserver;

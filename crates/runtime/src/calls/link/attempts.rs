@@ -8,9 +8,9 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use catga_calls::{CallError, CallRequest, header};
-use catga_core::{Fault, FaultCode, FaultReason, Outcome};
 use catga_host::Backoff;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode, FaultReason, Outcome};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 

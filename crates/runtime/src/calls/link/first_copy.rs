@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use super::Link;
 use crate::base::context::{NodeContext, last_event};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Failure, HashKey, MessageId, Outcome, Timestamp};
 use catga_engine::{IdempotencyKey, RecordedAnswer};
+use catga_vocabulary::{Failure, HashKey, MessageId, Outcome, Timestamp};
 use tokio::sync::SemaphorePermit;
 
 use super::PayloadHashes;

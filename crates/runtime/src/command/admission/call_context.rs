@@ -3,8 +3,8 @@
 //! A key is scoped to its owner, usually the authenticated caller, and to the name of the command. So two callers can
 //! both use the key `order-1` without getting each other's answers. This module also refuses blank keys.
 
-use catga_core::{Context, Fault};
 use catga_engine::{IdempotencyKey, Metadata};
+use catga_vocabulary::{Context, Fault};
 
 /// The metadata of a call, as its effect records it.
 pub(crate) fn metadata(context: &Context) -> Metadata {

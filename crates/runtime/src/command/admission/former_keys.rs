@@ -5,15 +5,15 @@
 //! recorded before the [`mark`] counts, since the program still records its own keys under those names.
 
 use bytes::Bytes;
-use catga_core::key_owners::OF_CLIENT;
-use catga_core::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
 use catga_engine::IdempotencyKey;
 use catga_journal::Journal;
+use catga_vocabulary::key_owners::OF_CLIENT;
+use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Offset, Outcome, StreamName};
 
 use super::Admission;
 use super::call_context::{idempotency_key, scoped_key};
 use crate::command::commit::Writes;
-use crate::command::sends::ids::saga_stream;
+use crate::command::jobs::ids::saga_stream;
 
 /// The key of the record that precedes all keys with their present owners. It is empty in a journal that began with it.
 const MARK: &str = "catga.journal/key-owners";

@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use catga_core::{HashKey, MessageId, Offset};
 use catga_engine::IdempotencyKey;
 use catga_journal::Watermark;
+use catga_vocabulary::{HashKey, MessageId, Offset};
 use parking_lot::Mutex;
 
 use super::payload_hashes::{Comparison, PayloadHashes};
@@ -111,7 +111,7 @@ impl Drop for InFlightGuard {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::SessionId;
+    use catga_vocabulary::SessionId;
 
     use super::*;
 

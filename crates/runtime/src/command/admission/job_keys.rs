@@ -6,8 +6,8 @@
 //! them apart, an effect that does not come from a handler records a [`JobMark`] in place of its payload hash. The
 //! engine therefore needs no special rule for such effects.
 
-use catga_core::Context;
 use catga_engine::IdempotencyKey;
+use catga_vocabulary::Context;
 
 use super::PayloadHashes;
 use super::call_context::scoped_key;

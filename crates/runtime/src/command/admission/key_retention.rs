@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use catga_core::Context;
+use catga_vocabulary::Context;
 
 /// The longest retention that a caller may request. Compaction removes a recorded answer once it has this age and its
 /// key has expired.

@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, MessageId, Offset, Outcome};
 use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::{Fault, MessageId, Offset, Outcome};
 
 use super::call_context::owner_and_command;
 use super::in_flight::{CommandIdentity, FINISHED, InFlightGuard, Registration};

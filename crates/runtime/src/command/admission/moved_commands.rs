@@ -3,8 +3,8 @@
 //! The other application knows neither the key nor the id of such a command, and would run it a second time. So this
 //! application looks in its own journal before it calls the other one.
 
-use catga_core::saga::StepResult;
-use catga_core::{Context, Fault, FaultCode, Outcome};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Context, Fault, FaultCode, Outcome};
 
 use super::payload_hashes::Comparison;
 use super::{Admission, PayloadHashes, Rehash};

@@ -15,8 +15,8 @@
 
 use std::time::Duration;
 
-use catga_core::{CallSite, Context, Fault, FaultCode};
 use catga_engine::{IdempotencyKey, Lookup};
+use catga_vocabulary::{CallSite, Context, Fault, FaultCode};
 
 use super::backlog::Overload;
 use super::{Admission, PayloadHashes, TableGate};

@@ -11,7 +11,7 @@
 //! No release changes the content. Different contents prove different commands only if they have the same origin.
 //! The bits are stored, so the way in which they are computed must never change.
 
-use catga_core::{HashKey, MessageId, RouteRequest, Shape, payload_hash};
+use catga_vocabulary::{HashKey, MessageId, RouteRequest, Shape, payload_hash};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -150,7 +150,7 @@ pub(crate) struct Rehashed {
 pub(crate) struct FormerHashes {
     /// The hash of the payload's bytes, in its own shape and in each stored one that means the same command.
     pub(crate) exact: Vec<u64>,
-    /// The [`Format::digest`](catga_core::Format::digest), which earlier releases of Catga have recorded.
+    /// The [`Format::digest`](catga_vocabulary::Format::digest), which earlier releases of Catga have recorded.
     pub(crate) digest: u64,
     /// The recorded digest includes one of these hashes of the [order](crate::command::payload_order) of elements.
     pub(crate) orders: [u64; 3],

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use catga_core::Fault;
 use catga_host::timeout;
+use catga_vocabulary::Fault;
 use tokio::sync::SemaphorePermit;
 
 use super::Admission;

@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::saga::CATEGORY;
-use catga_core::{Condition, Fault, FaultCode, MessageId, StreamName};
 use catga_engine::{Effect, IdempotencyKey};
 use catga_journal::{Journal, RecordWatch};
+use catga_vocabulary::saga::CATEGORY;
+use catga_vocabulary::{Condition, Fault, FaultCode, MessageId, StreamName};
 use parking_lot::Mutex;
 
 use super::call_context::owner_and_command;
@@ -25,7 +25,7 @@ use super::payload_hashes::SAGA_DIGEST;
 use crate::base::context::last_event;
 use crate::command::commit::Writes;
 use crate::command::handled;
-use crate::command::sends::ids::saga_stream;
+use crate::command::jobs::ids::saga_stream;
 
 /// Remembers the commands that have no marker record, so that their transactions need not read the journal.
 #[derive(Debug, Default)]

@@ -7,9 +7,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use catga_core::{DifferenceKind, Fault, Format, Schema, Shape, StreamName, encoded};
 use catga_engine::{Effect, RecordWrite};
 use catga_journal::Journal;
+use catga_vocabulary::{DifferenceKind, Fault, Format, Schema, Shape, StreamName, encoded};
 use futures_util::FutureExt;
 use rmpv::Value;
 

@@ -18,8 +18,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_journal::Watermark;
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 
 use crate::base::context::NodeContext;

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 
-use catga_core::NodeName;
 use catga_journal::{Journal, Watermark};
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::announcement::contains;

@@ -7,8 +7,8 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_journal::Role;
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 
 use crate::command::balance::Balancer;

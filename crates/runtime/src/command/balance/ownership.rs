@@ -9,8 +9,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::NodeName;
 use catga_journal::{Leadership, Role, Watermark};
+use catga_vocabulary::NodeName;
 
 use super::Announcement;
 use super::announcement::contains;

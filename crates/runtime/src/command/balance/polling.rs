@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 
 use super::{Announcement, Directory};

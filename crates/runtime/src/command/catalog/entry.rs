@@ -4,16 +4,16 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use catga_core::saga::{Driver, SagaInfo};
-use catga_core::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 use catga_host::BoxFuture;
+use catga_vocabulary::saga::{Driver, SagaInfo};
+use catga_vocabulary::{Context, EncodedCommand, EncodedRejection, Fault, Offset};
 
 use super::AttemptResult;
 use crate::base::job_error::JobError;
+use crate::command::jobs::CurrentJob;
+use crate::command::read_models::Views;
 use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::CommandSchemas;
-use crate::command::sends::CurrentJob;
-use crate::command::views::Views;
 
 /// Runs a handler that takes no `Tx`, once. The arguments are the encoded command, its context, the offset that the
 /// views of the service must reach first, and the job that runs the command.

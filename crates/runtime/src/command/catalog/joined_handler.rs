@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{Context, Failure, Offset};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
+use catga_vocabulary::{Context, Failure, Offset};
 
 use crate::command::admission::PayloadHashes;
 use crate::command::commit::JoinedJob;

@@ -9,8 +9,8 @@ use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use catga_core::saga::{Driver, StepResult};
-use catga_core::{
+use catga_vocabulary::saga::{Driver, StepResult};
+use catga_vocabulary::{
     CurrentCall, Decryption, Dispatch, DomainError, EncodedCommand, EncodedRejection, Envelope,
     Fault, Format, Handle, Journalled, Request, Slot, encoded,
 };
@@ -23,9 +23,9 @@ use super::entry::{
 use crate::base::job_error::JobError;
 use crate::base::stored_texts::QUOTE;
 use crate::base::typed_json;
+use crate::command::read_models::Views;
 use crate::command::releases::catalog::AnswerTypes;
 use crate::command::schemas::{CommandSchemas, reply_since};
-use crate::command::views::Views;
 
 impl Catalog {
     /// Adds a command whose handler takes a `Tx`.

@@ -3,9 +3,9 @@
 //! Such an effect is complete before it is proposed. So a follower sends the effect itself to the leader, and sends the
 //! same effect again if the leader changes. All copies have the id of the call, so the engine counts at most one.
 
-use catga_core::{Context, Fault, Offset};
 use catga_engine::{Effect, RecordedAnswer, Verdict};
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::{Context, Fault, Offset};
 
 use super::writes::{Writes, changed_meanwhile};
 use super::{Committer, add_receipt};

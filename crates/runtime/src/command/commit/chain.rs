@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use catga_core::{Condition, Fault};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Condition, Fault};
 
 use super::{Committer, InternalEffect};
 use crate::command::faults::{in_doubt, invalid_effect};

@@ -2,8 +2,8 @@
 //!
 //! Such an effect has no caller. So it passes no admission, and gets a new id each time.
 
-use catga_core::{Condition, Context, Fault, MessageId, NewEvent, Offset, Timestamp};
 use catga_engine::{Directive, Effect, IdempotencyKey, InvalidEffect, RecordWrite, Verdict};
+use catga_vocabulary::{Condition, Context, Fault, MessageId, NewEvent, Offset, Timestamp};
 
 use super::Committer;
 use super::writes::Writes;
@@ -11,7 +11,7 @@ use crate::command::admission::PayloadHashes;
 use crate::command::admission::call_context::metadata;
 use crate::command::faults::{in_doubt, invalid_effect};
 use crate::command::ids::SessionGuard;
-use crate::command::sends::{Cause, PassedCause};
+use crate::command::jobs::{Cause, PassedCause};
 
 /// An effect that comes from this node and not from a command. Examples are the events of a subscriber, the move of a
 /// subscriber's cursor, and a directive to the engine.

@@ -5,11 +5,11 @@
 //! effect that records the events of its command, so the command cannot take effect twice.
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{Condition, Fault, FaultCode, NewEvent, Offset, StreamName};
 use catga_engine::{Effect, RecordWrite};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Condition, Fault, FaultCode, NewEvent, Offset, StreamName};
 
-use crate::command::sends::Cause;
+use crate::command::jobs::Cause;
 
 /// The events, records and conditions of an effect.
 #[derive(Clone, Debug, Default)]
@@ -65,7 +65,7 @@ pub(crate) struct JoinedJob<'a> {
     pub(crate) writes: &'a (dyn Fn(StepResult) -> Result<Writes, Fault> + Sync),
 }
 
-catga_core::format_by!(Debug for JoinedJob<'_>, |job, f| f.debug_tuple("JoinedJob").field(&job.origin).finish());
+catga_vocabulary::format_by!(Debug for JoinedJob<'_>, |job, f| f.debug_tuple("JoinedJob").field(&job.origin).finish());
 
 /// The fault of writes whose conditions do not hold.
 #[cold]

@@ -12,9 +12,9 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Condition, CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use catga_engine::{InvalidEffect, Verdict};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Condition, CurrentCall, Fault, HandlerScope, Offset, Slot, Source, Tx};
 use smallvec::SmallVec;
 
 use self::author::{CommandAuthor, Unproposed};
@@ -27,8 +27,8 @@ use crate::base::telemetry::Stage;
 use crate::command::commit::changed_meanwhile;
 use crate::command::effect::{self, HandlerRun};
 use crate::command::faults::{invalid_effect, too_late};
+use crate::command::read_models::{Contest, Guards};
 use crate::command::streams::queues::EffectDecision;
-use crate::command::views::{Contest, Guards};
 
 /// A command without guards takes a turn if a hold has delayed it, and it has had this many conflicts before. An
 /// earlier turn would delay the next command on a hot stream, which would then take a turn too.
@@ -231,7 +231,7 @@ impl<'r, 'a> CommandAttempt<'r, 'a> {
         self.guards.is_some() || self.was_held || self.reader.hold.is_some()
     }
 
-    /// True if the command runs again in a [turn](crate::command::views::Turn), after its condition at `index` has
+    /// True if the command runs again in a [turn](crate::command::read_models::Turn), after its condition at `index` has
     /// failed. Otherwise it only queues at a stream or a tag.
     fn needs_turn(&self, index: usize) -> bool {
         let added = self.guards.as_ref().map_or(0..0, |guards| guards.added.clone());

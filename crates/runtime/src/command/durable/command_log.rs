@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use catga_core::{
+use catga_vocabulary::{
     Answer, DomainError, Envelope, Failure, Fault, FaultCode, NO_CONTEXT, Outcome, Report, Request,
 };
 

@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use catga_core::{Condition, Offset, StreamName, Tag};
+use catga_vocabulary::{Condition, Offset, StreamName, Tag};
 
 use crate::base::context::NodeContext;
 use crate::base::telemetry::{Contended, HotStreams};
-use crate::command::views::{Contest, Guards, Views};
+use crate::command::read_models::{Contest, Guards, Views};
 
 /// Why an attempt must be repeated. Usually another effect came first and broke one of its conditions. A `Conflict` is
 /// also made when nothing has failed, and the command merely has to queue behind others for a tag.

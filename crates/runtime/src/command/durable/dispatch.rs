@@ -9,7 +9,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{
+use catga_vocabulary::{
     Answer, Call, CatchPanic, Context, CurrentCall, Dispatch, Durable, Envelope, Failure, Handle,
     Layer, NO_CONTEXT, Report, Request, Slot, within_layers,
 };

@@ -8,8 +8,8 @@
 use std::any::{TypeId, type_name};
 
 use bytes::Bytes;
-use catga_core::secret_fields::{with_blank_passwords, with_passwords};
-use catga_core::{
+use catga_vocabulary::secret_fields::{with_blank_passwords, with_passwords};
+use catga_vocabulary::{
     EncodeError, Fault, Format, Request, Shape, encoded, payload_hash, read_back_encoded,
 };
 

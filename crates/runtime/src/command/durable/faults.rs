@@ -2,12 +2,12 @@
 //!
 //! The functions are `#[cold]`, which keeps the formatting of their messages out of the path of a successful command.
 
-use catga_core::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError};
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::{DecodeError, Fault, FaultCode, Offset, Outcome, ReadBackError};
 
 use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
-use crate::command::views::CONTENTION_REMEDY;
+use crate::command::read_models::CONTENTION_REMEDY;
 
 /// The fault for an answer that this node cannot decode.
 ///

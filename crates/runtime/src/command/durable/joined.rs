@@ -8,9 +8,9 @@ use std::future::poll_fn;
 use std::pin::pin;
 
 use bytes::Bytes;
-use catga_core::{Context, CurrentCall, Failure, Offset};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
+use catga_vocabulary::{Context, CurrentCall, Failure, Offset};
 
 use super::UntypedDispatch;
 use super::run::{Execution, Run};

@@ -22,7 +22,7 @@
 //! | this node lags, and the leader has the handler | the leader |
 //! | the leader has not answered, or a peer is still running the command | the same node again |
 
-use catga_core::{Fault, FaultCode, NodeName};
+use catga_vocabulary::{Fault, FaultCode, NodeName};
 
 use super::run::{Execution, Run};
 use crate::base::telemetry::Stage;

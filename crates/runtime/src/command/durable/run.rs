@@ -17,10 +17,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::secret_fields::with_passwords;
-use catga_core::{Context, Failure, Fault, FaultCode, Offset, Shape};
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{Context, Failure, Fault, FaultCode, Offset, Shape};
 
 use super::CommandPath;
 use super::attempt::{CommandAttempt, Unanswered};

@@ -12,23 +12,23 @@ use std::any::TypeId;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{
     AggregateSlice, AggregateState, AggregateType, AttemptId, Condition, EventShape, Fault,
     IndexName, Offset, SnapshotCodec, Source, Staged, StagedPerson, StreamKey, StreamName,
     StreamSlice,
 };
-use catga_host::BoxFuture;
-use catga_journal::failpoints::Failpoint;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::conflict::Conflict;
 use crate::command::Commands;
 use crate::command::admission::AdmittedCommand;
 use crate::command::forward::OnConflict;
+use crate::command::read_models::{HoldNumber, Turn};
 use crate::command::streams::Streams;
 use crate::command::streams::queues::{EffectDecision, StreamPermit, UndecidedEffect};
 use crate::command::streams::tag_turn::TagTurn;
-use crate::command::views::{HoldNumber, Turn};
 
 /// The [`Source`] from which the `Tx` of one attempt reads.
 ///

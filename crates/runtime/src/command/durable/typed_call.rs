@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 
 use bytes::Bytes;
-use catga_core::{
+use catga_journal::RecordedOutcome;
+use catga_vocabulary::{
     Answer, Call, Context, DecodeError, DomainError, Durable, Failure, Fault, Format, Handle,
     Layer, Offset, ReadBackError, RejectionKind, Request, Shape, Slot, Tx, check, read_back,
     read_back_encoded,
 };
-use catga_journal::RecordedOutcome;
 
 use super::CommandVersions;
 use super::encoding::{Payload, kept_message, payload, rehash};

@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use catga_core::{
-    CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId, Offset, Request,
-};
 use catga_engine::RecordedAnswer;
 use catga_host::BoxFuture;
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::{
+    CurrentCall, Durable, Failure, Fault, FaultCode, Handle, Layer, MessageId, Offset, Request,
+};
 
 use super::CommandPath;
 use super::faults::unreadable_answer;
@@ -27,7 +27,7 @@ use crate::command::forward::{
     EncodedAnswer, ForwardResponse, ForwardedCommand, Placement, RemoteHandler, RemoteHandlers,
     journal_fault_response,
 };
-use crate::command::sends::CurrentJob;
+use crate::command::jobs::CurrentJob;
 
 /// The entry point to a handler that takes a `Tx`, for the commands that arrive encoded: from peers, sends, sagas and
 /// inboxes.

@@ -15,12 +15,12 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_journal::failpoints::Failpoint;
+use catga_journal::{AnswerVersion, RecordedOutcome};
+use catga_vocabulary::{
     Answer, DecodeError, DomainError, Failure, Fault, FaultCode, Format, Offset, Request, Schema,
     Wire,
 };
-use catga_journal::failpoints::Failpoint;
-use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use super::faults::unreadable_outcome;
 use crate::base::context::NodeContext;
@@ -240,7 +240,7 @@ fn rejection_without_data<F: Format>(payload: &Bytes) -> Result<Bytes, String> {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::{CommandKind, EncodeError, Message, NoError, ReadPast};
+    use catga_vocabulary::{CommandKind, EncodeError, Message, NoError, ReadPast};
     use serde::de::DeserializeOwned;
     use serde::{Deserialize, Serialize};
 

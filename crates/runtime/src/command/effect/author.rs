@@ -11,12 +11,12 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, NotedRead, Staged, StreamName, Tx};
+use catga_vocabulary::{Fault, NotedRead, Staged, StreamName, Tx};
 
 use crate::command::Commands;
-use crate::command::sends::SendOrigin;
-use crate::command::sends::names::Replaced;
-use crate::command::views::Guards;
+use crate::command::jobs::SendOrigin;
+use crate::command::jobs::names::Replaced;
+use crate::command::read_models::Guards;
 
 /// The facts about one finished run of a command's handler or of a subscriber.
 pub(crate) struct HandlerRun<'a> {

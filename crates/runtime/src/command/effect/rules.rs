@@ -1,13 +1,13 @@
 //! The longer steps of [`from_tx`](super::from_tx), which turns a handler's `Tx` into an effect. They are listed in the
 //! order in which they run.
 
-use catga_core::{Fault, Staged, StreamName, Tx};
+use catga_vocabulary::{Fault, Staged, StreamName, Tx};
 
 use super::{Author, HandlerRun};
 use crate::command::commit::Writes;
 use crate::command::faults::too_late;
-use crate::command::sends::names::{Replaced, check_replaced, give_owners, read_schedules};
-use crate::command::sends::owners::check_owners;
+use crate::command::jobs::names::{Replaced, check_replaced, give_owners, read_schedules};
+use crate::command::jobs::owners::check_owners;
 use crate::command::streams::boundaries::check_begun;
 
 /// Fails unless all `streams` have events. The check may ask the leader, so for a command it is limited by the

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Context, Fault, FaultCode, NodeName, ReadLevel, Report};
+use catga_vocabulary::{Context, Fault, FaultCode, NodeName, ReadLevel, Report};
 
 use super::request::command::OutgoingCommand;
 use super::{
@@ -20,8 +20,8 @@ use crate::base::context::NodeContext;
 use crate::command::admission::AdmittedCommand;
 use crate::command::balance::Balancer;
 use crate::command::faults::too_late;
-use crate::command::sends::{CurrentJob, cause_of_call};
-use crate::command::views::Views;
+use crate::command::jobs::{CurrentJob, cause_of_call};
+use crate::command::read_models::Views;
 
 /// A command as it is sent to a peer.
 #[derive(Clone, Copy)]

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{
-    AttemptId, Context, Fault, FaultCode, FieldFault, HashKey, MessageId, NodeName, Offset,
-    Outcome, Position, SessionId, Timestamp, TraceContext,
-};
 use catga_engine::{Directive, Effect, InvalidEffect, Verdict};
 use catga_fuzz::{Choices, CountingAllocator, allocated};
 use catga_journal::{AnswerVersion, Committed, RecordedOutcome};
+use catga_vocabulary::{
+    AttemptId, Context, Fault, FaultCode, FieldFault, HashKey, MessageId, NodeName, Offset,
+    Outcome, Position, SessionId, Timestamp, TraceContext,
+};
 
 use super::question::{PeerQuestion, Unanswered, question_response, read_answer};
 use super::request::command::OutgoingCommand;
@@ -171,7 +171,7 @@ fn the_version_of_an_answer_is_read_back() {
         let mut write = version.to_write();
         assert_eq!(AnswerVersion::of(std::slice::from_ref(&write)), Some(version));
         write.key =
-            catga_core::StreamName::from_stored(format!("{}{}", write.key, choices.text(9)));
+            catga_vocabulary::StreamName::from_stored(format!("{}{}", write.key, choices.text(9)));
         let _ = AnswerVersion::of(&[write]);
     });
 }

@@ -34,9 +34,9 @@ use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName, Offset, Outcome};
 use catga_host::{Backoff, BoxFuture, Deadlines, Host};
 use catga_journal::{Counted, Journal, Leadership};
+use catga_vocabulary::{Fault, FaultCode, NodeName, Offset, Outcome};
 use futures_util::future::Either;
 
 use super::RequestBatcher;

@@ -10,12 +10,12 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use catga_core::{
-    AttemptId, Fault, FaultCode, MessageId, NodeName, Offset, ReadLevel, SessionId, Timestamp,
-};
 use catga_engine::{Directive, Effect, Verdict};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
+use catga_vocabulary::{
+    AttemptId, Fault, FaultCode, MessageId, NodeName, Offset, ReadLevel, SessionId, Timestamp,
+};
 use futures_util::future::{Either, select};
 
 use super::{ForwardContext, LeaderCall, Resolution, Target, effect_request, is_retried_at_leader};

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{NodeName, Offset};
 use catga_engine::{Effect, Entry, InvalidEffect, Verdict};
 use catga_journal::Committed;
+use catga_vocabulary::{NodeName, Offset};
 
 use super::wire::{self, Body, OnConflict, VerdictKind, encode};
 

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName, Offset};
 use catga_engine::{Effect, Verdict};
 use catga_journal::Committed;
+use catga_vocabulary::{Fault, FaultCode, NodeName, Offset};
 
 use super::{
     Forwarder, LeaderCall, LeaderHead, OnConflict, Order, OrderVerdict, Resolution, Target,

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 use prost::Message;
 
 use super::ForwardResponse;
@@ -109,7 +109,7 @@ pub(super) fn read_answer(response: Bytes, bytes_max: usize) -> Result<Bytes, Un
 
 #[cfg(test)]
 mod tests {
-    use catga_core::Fault;
+    use catga_vocabulary::Fault;
 
     use super::*;
 

@@ -13,9 +13,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::NodeName;
 use catga_host::{BoxFuture, Host};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -230,4 +230,4 @@ impl Future for PendingResponse {
     }
 }
 
-catga_core::debug_struct!(RequestBatcher, |batcher| peers: batcher.peers);
+catga_vocabulary::debug_struct!(RequestBatcher, |batcher| peers: batcher.peers);

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, MessageId, NodeName, Offset, Outcome};
 use catga_journal::{Journal, Leadership, RecordedOutcome};
+use catga_vocabulary::{Fault, FaultCode, MessageId, NodeName, Offset, Outcome};
 use prost::Message;
 
 use super::OrderVerdict;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_engine::{Directive, Effect};
+use catga_journal::{AnswerVersion, RecordedOutcome};
+use catga_vocabulary::{
     AttemptId, Condition, Context, Fault, FaultCode, FieldFault, HashKey, MessageId, NodeName,
     Offset, Outcome, Position, SessionId, StreamName, Timestamp, TraceContext,
 };
-use catga_engine::{Directive, Effect};
-use catga_journal::{AnswerVersion, RecordedOutcome};
 
 use super::request::command::OutgoingCommand;
 use super::request::{

@@ -7,9 +7,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::{RecordWatch, Survives, Watermark};
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use super::DATABASE_ADVICE;
 use crate::base::race::unless;

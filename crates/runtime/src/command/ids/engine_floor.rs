@@ -13,13 +13,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{
-    AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, StreamName, Timestamp,
-};
 use catga_engine::{
     Directive, Effect, FIRST_ENGINE_VERSION, OLDEST_WRITTEN_ENGINE_VERSION, Verdict,
 };
 use catga_journal::Journal;
+use catga_vocabulary::{
+    AttemptId, Fault, FaultCode, MessageId, Offset, SessionId, StreamName, Timestamp,
+};
 
 use crate::base::context::NodeContext;
 use crate::base::key_stamps;

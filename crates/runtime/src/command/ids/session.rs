@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use catga_core::{MessageId, SessionId};
+use catga_vocabulary::{MessageId, SessionId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

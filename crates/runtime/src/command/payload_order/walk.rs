@@ -41,7 +41,7 @@ pub(super) enum Walk {
 #[derive(Debug)]
 pub(super) struct Stop;
 
-catga_core::format_by!(Display for Stop, |_, f| f.write_str("the walk over the value has stopped"));
+catga_vocabulary::format_by!(Display for Stop, |_, f| f.write_str("the walk over the value has stopped"));
 
 impl std::error::Error for Stop {}
 

@@ -1,4 +1,4 @@
-//! Keeps a [hold](crate::command::views::Holds) on the leader while a balanced follower runs a handler again.
+//! Keeps a [hold](crate::command::read_models::Holds) on the leader while a balanced follower runs a handler again.
 //!
 //! A job or a subscriber stays on its follower after a conflict. Its turn there delays only the effects of that node,
 //! so the leader delays those of all other nodes.
@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Condition, NodeName};
 use catga_engine::Effect;
+use catga_vocabulary::{Condition, NodeName};
 use parking_lot::Mutex;
 
-use crate::command::views::{Hold, HoldNumber, Holds};
+use crate::command::read_models::{Hold, HoldNumber, Holds};
 
 /// How long the leader waits for the next effect of the follower. It is short, since that effect may never come.
 const HOLD_MAX: Duration = Duration::from_millis(500);

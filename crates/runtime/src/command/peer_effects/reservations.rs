@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::{NodeName, StreamName};
+use catga_vocabulary::{NodeName, StreamName};
 use parking_lot::Mutex;
 
 /// How long a reservation lasts after the reserving node's last effect on the stream.

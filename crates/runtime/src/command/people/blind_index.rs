@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, IndexName, Person, Source, StreamKey, StreamName, Tx, blind_index_id};
+use catga_vocabulary::{
+    Fault, IndexName, Person, Source, StreamKey, StreamName, Tx, blind_index_id,
+};
 
 use super::People;
 use super::keys::RecordedPerson;
@@ -13,7 +15,7 @@ use super::keys::RecordedPerson;
 /// The number of hexadecimal digits in a whole hash, which has 128 bits.
 const DIGITS_MAX: usize = 32;
 
-/// Hashes values with a secret key, so that a view can find a [`Personal`](catga_core::Personal) value by equality.
+/// Hashes values with a secret key, so that a view can find a [`Personal`](catga_vocabulary::Personal) value by equality.
 ///
 /// Each index has a key of its own, which is created when the index is first used. The journal stores that key
 /// encrypted with the root key, and backups and `people rotate` include it. So all nodes compute the same hashes, and

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Fault, StreamName, is_of_blind_index, owned_name, person_needs_tenant, person_record,
     split_owner,
 };

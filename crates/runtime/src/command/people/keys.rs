@@ -12,11 +12,11 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use catga_core::{
+use catga_engine::RecordWrite;
+use catga_vocabulary::{
     Fault, FaultCode, NewEvent, Offset, Person, PersonCipher, StagedPerson, person_record,
     split_owner,
 };
-use catga_engine::RecordWrite;
 use prost::Message;
 
 use super::AllShards;
@@ -183,14 +183,14 @@ pub(crate) fn is_of_person(record: &RecordWrite) -> bool {
 }
 
 /// If `event` belongs to a person's stream, returns that person's id.
-pub(crate) fn person_of(event: &catga_core::RecordedEvent) -> Option<&str> {
+pub(crate) fn person_of(event: &catga_vocabulary::RecordedEvent) -> Option<&str> {
     let prefix = person_record("");
     event.meta.stream.as_str().strip_prefix(prefix.as_str())
 }
 
 #[cfg(test)]
 mod tests {
-    use catga_core::person_id;
+    use catga_vocabulary::person_id;
 
     use super::*;
 

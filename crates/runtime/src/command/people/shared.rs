@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_journal::Filter;
+use catga_vocabulary::{Fault, FaultCode, Offset, person_record};
 
 use crate::base::race::yield_now;
 use crate::command::streams::Streams;

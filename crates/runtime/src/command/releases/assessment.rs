@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 
 use super::schema::{Release, Schema};
 

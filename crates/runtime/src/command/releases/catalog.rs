@@ -40,9 +40,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use catga_core::{EventShape, Fault, Offset, Schema, StreamName};
 use catga_engine::RecordWrite;
 use catga_journal::{Journal, RecordWatch};
+use catga_vocabulary::{EventShape, Fault, Offset, Schema, StreamName};
 use parking_lot::Mutex;
 
 pub(crate) use self::added_tags::add_tags_to_recorded;
@@ -105,7 +105,7 @@ struct State {
     release_records: Vec<RecordWrite>,
 }
 
-catga_core::debug_struct!(JournalCatalog, |catalog| release: catalog.declarations.release.id);
+catga_vocabulary::debug_struct!(JournalCatalog, |catalog| release: catalog.declarations.release.id);
 
 impl JournalCatalog {
     /// Reads nothing yet.

@@ -1,6 +1,6 @@
 //! Fuzzes the assessment with two arbitrary releases, which must never each yield the leadership to the other.
 
-use catga_core::NodeName;
+use catga_vocabulary::NodeName;
 use prost::Message;
 
 use super::assessment::{Assessment, SurveyedPeer};

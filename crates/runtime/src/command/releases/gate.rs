@@ -12,7 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NewEvent, Outcome, Tx};
+use catga_vocabulary::{Fault, FaultCode, NewEvent, Outcome, Tx};
 
 use super::Releases;
 use super::assessment::HeldSchema;

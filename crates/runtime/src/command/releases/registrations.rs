@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use catga_core::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
 use catga_journal::{Journal, RecordWatch};
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT, Position, StreamName};
 use parking_lot::Mutex;
 use prost::Message;
 

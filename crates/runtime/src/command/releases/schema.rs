@@ -3,7 +3,7 @@
 //! Nodes compare these descriptions to find out whether one of them writes an event that another cannot read. For
 //! example, a release with `order.placed` version 2 *misses* the schema `order.placed` version 3.
 
-use catga_core::{Event, EventVisitor, StreamEvent, StreamPlace};
+use catga_vocabulary::{Event, EventVisitor, StreamEvent, StreamPlace};
 use prost::Message;
 
 /// The search for an event's past schemas tries this many versions above the current one. A release may declare the
@@ -149,6 +149,6 @@ impl Schema {
     }
 }
 
-catga_core::format_by!(Display for Schema, |schema, f| {
+catga_vocabulary::format_by!(Display for Schema, |schema, f| {
     write!(f, "`{}` version {}", schema.name, schema.version)
 });

@@ -18,9 +18,9 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::timeout;
 use catga_journal::Role;
+use catga_vocabulary::NodeName;
 use futures_util::future::join_all;
 
 use super::assessment::{Assessment, SurveyedPeer};

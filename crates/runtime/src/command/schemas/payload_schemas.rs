@@ -7,8 +7,8 @@
 use std::panic::catch_unwind;
 
 use bytes::Bytes;
-use catga_core::secret_fields::with_passwords;
-use catga_core::{
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{
     DecodeError, Format, ReadBackError, ReadPast, Request, Wire, next_past, panic_message,
     read_back,
 };

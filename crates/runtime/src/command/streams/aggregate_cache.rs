@@ -4,7 +4,7 @@
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 
-use catga_core::{AggregateState, StreamName};
+use catga_vocabulary::{AggregateState, StreamName};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -70,4 +70,4 @@ impl AggregateCache {
     }
 }
 
-catga_core::debug_struct!(AggregateCache, |cache| len: cache.0.len());
+catga_vocabulary::debug_struct!(AggregateCache, |cache| len: cache.0.len());

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Boundary, Condition, Fault, Offset, ReadLevel, StagedBoundary, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Boundary, Condition, Fault, Offset, ReadLevel, StagedBoundary, StreamName};
 
 use crate::command::Commands;
 use crate::command::commit::Writes;

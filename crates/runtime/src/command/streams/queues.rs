@@ -26,8 +26,8 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{AggregateState, AttemptId, MessageId, StreamName};
 use catga_host::{Deadlines, Host};
+use catga_vocabulary::{AggregateState, AttemptId, MessageId, StreamName};
 use parking_lot::Mutex;
 use tokio::sync::{SetOnce, oneshot};
 

@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 
 use crate::command::commit::Writes;
 

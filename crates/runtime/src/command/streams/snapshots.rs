@@ -18,12 +18,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::{
-    AggregateState, Fault, Offset, SnapshotCodec, StreamName, panic_message, payload_hash,
-};
 use catga_host::{Host, Task};
 use catga_journal::segment::{FileKind, write_whole};
 use catga_journal::{Journal, KeptFrom};
+use catga_vocabulary::{
+    AggregateState, Fault, Offset, SnapshotCodec, StreamName, panic_message, payload_hash,
+};
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use tokio::sync::Semaphore;
@@ -306,4 +306,4 @@ fn catch_panic<T, E: fmt::Display>(run: impl FnOnce() -> Result<T, E>) -> Result
     }
 }
 
-catga_core::debug_struct!(Snapshots, |snapshots| files: snapshots.files);
+catga_vocabulary::debug_struct!(Snapshots, |snapshots| files: snapshots.files);

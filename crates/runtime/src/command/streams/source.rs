@@ -10,12 +10,12 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     AggregateSlice, AggregateState, AggregateType, Boundary, Condition, EventShape, Fault,
     FaultCode, IndexName, Offset, SnapshotCodec, Source, StagedPerson, StreamKey, StreamName,
     StreamSlice,
 };
-use catga_host::BoxFuture;
 
 use super::Streams;
 use crate::base::race::yield_now;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{AttemptId, Condition, Staged, StreamName, Tag};
+use catga_vocabulary::{AttemptId, Condition, Staged, StreamName, Tag};
 
 use super::Streams;
 use super::queues::{EffectDecision, StreamPermit, StreamQueues};

@@ -9,12 +9,12 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_journal::KeptFrom;
+use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{
     Condition, EventMeta, Fault, FaultCode, Offset, RecordedEvent, StreamName, Tx, check_owner,
     needs_tenant,
 };
-use catga_journal::KeptFrom;
-use catga_journal::failpoints::Failpoint;
 use quick_cache::UnitWeighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_vocabulary::{
     Aggregate, Decryption, EventMeta, EventShape, EventVisitor, Fault, NewEvent, Position,
     RecordedEvent, StreamEvent, StreamName, StreamPlace, Timestamp, new_event, panic_message,
 };

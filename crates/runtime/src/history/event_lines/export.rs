@@ -4,7 +4,7 @@
 //! The first page fixes where the export ends, so the export finishes even if commands keep recording events. Each
 //! event is written in its current schema. Events that are not portable are left out, and their names are reported.
 
-use catga_core::{Boundary, Decryption, Fault, PersonalForm, RecordedEvent};
+use catga_vocabulary::{Boundary, Decryption, Fault, PersonalForm, RecordedEvent};
 use serde::{Deserialize, Serialize};
 
 use super::batch::LINES_MAX;

@@ -10,7 +10,7 @@ use std::pin::{Pin, pin};
 use std::task::{Poll, ready};
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use futures_util::{Stream, StreamExt, stream};
 use jiff::tz::TimeZone;
 use serde::Serialize;
@@ -310,4 +310,4 @@ fn in_line(number: u64, fault: &Fault) -> Fault {
     located(&format!("line {number}"), fault, advice)
 }
 
-catga_core::debug_struct!(EventImport<'_>, |import| name: import.batch.name);
+catga_vocabulary::debug_struct!(EventImport<'_>, |import| name: import.batch.name);

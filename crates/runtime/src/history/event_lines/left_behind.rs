@@ -3,7 +3,7 @@
 //! Three parts fill one [`Tally`]. Each page of an export counts the events that are not portable. The export for
 //! shards counts the events that no key places. The node counts everything that is no event, such as open sagas.
 
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 use serde::{Deserialize, Serialize};
 
 /// The most examples of one kind.

@@ -3,7 +3,7 @@
 //! A line is one JSON object, whose fields `docs/reference/history-rules.md` describes. For example:
 //! `{"name": "account.opened", "at": "2021-03-07T10:00:00Z", "data": {"id": "ann"}}`.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

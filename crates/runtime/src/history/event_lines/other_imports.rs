@@ -3,8 +3,8 @@
 //! The journal keeps the progress of an import under its name, so the same file under another name would record each
 //! line again. To notice that, each imported event has a tag with the name of its import.
 
-use catga_core::{Fault, FaultCode, RecordedEvent, StreamName, Tag};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, RecordedEvent, StreamName, Tag};
 
 use super::batch::Prefix;
 

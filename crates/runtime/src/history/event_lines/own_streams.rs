@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, FaultCode, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, StreamName};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::line::Line;

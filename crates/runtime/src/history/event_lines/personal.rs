@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{
+use catga_vocabulary::{
     Decryption, Fault, Person, PersonalForm, add_shard_mark, owned_name, person_record, split_owner,
 };
 use serde_json::value::{RawValue, to_raw_value};

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Boundary, Condition, Context, Fault, FaultCode, NewEvent, Offset, StreamName, StreamPlace,
     Timestamp,
 };

@@ -37,7 +37,7 @@ const UNCLEAR: &str = "is invalid or ambiguous; write it like 2021-03-07T10:00:0
 pub(super) fn parse(
     text: &str,
     default_zone: Option<&TimeZone>,
-) -> Result<catga_core::Timestamp, &'static str> {
+) -> Result<catga_vocabulary::Timestamp, &'static str> {
     let text = text.trim();
     let time = if let Ok(with_offset) = text.parse::<Timestamp>() {
         with_offset
@@ -49,7 +49,7 @@ pub(super) fn parse(
         parse_rfc2822(text)?
     };
     let millis = time.as_millisecond().try_into().map_err(|_| "is before 1970")?;
-    Ok(catga_core::Timestamp::from_millis(millis))
+    Ok(catga_vocabulary::Timestamp::from_millis(millis))
 }
 
 /// Parses the name of a zone: UTC, an offset such as `+01:00`, or a name such as `Europe/Berlin`. Returns `None` for an

@@ -1,9 +1,9 @@
 //! Adds the condition of a read of events to the transaction of the current handler.
 
-use catga_core::{Condition, Fault};
+use catga_vocabulary::{Condition, Fault};
 
 use super::Events;
-use crate::command::views::{note_condition, note_stream};
+use crate::command::read_models::{note_condition, note_stream};
 
 /// The name under which the dashboard shows the commands that wait for such a read.
 const VIEW: &str = "history";

@@ -8,7 +8,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use futures_util::stream::{Stream, StreamExt, unfold};
 
 use super::Events;

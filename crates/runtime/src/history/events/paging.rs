@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_journal::{EventScan, PAGE_BYTES, Search};
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 
 use super::{EventPage, Events};
 use crate::HistoryCursor;

@@ -8,18 +8,18 @@ use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_journal::Journal;
+use catga_vocabulary::{
     Aggregate, Boundary, Condition, EventMeta, Fault, FaultCode, FoldError, Offset, Position,
     RecordedEvent, StreamKey, StreamName, Timestamp, TxLink, check_key, panic_message,
 };
-use catga_host::BoxFuture;
-use catga_journal::Journal;
 
 use crate::base::context::check_incarnation;
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Running;
+use crate::command::read_models::note_condition;
 use crate::command::releases::catalog::JournalCatalog;
-use crate::command::views::note_condition;
 
 /// The number of events per read.
 const PAGE: usize = 1000;

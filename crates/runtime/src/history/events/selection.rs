@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Event, EventShape, RecordedEvent, StreamName, Tag, Timestamp};
 use catga_journal::{Filter, Search};
+use catga_vocabulary::{Event, EventShape, RecordedEvent, StreamName, Tag, Timestamp};
 
 /// The filters of a read. An event must match all of them, and a filter that is empty or `None` matches every event.
 #[derive(Clone, Debug, Default)]

@@ -17,7 +17,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Holder;
 use crate::command::commit::Writes;

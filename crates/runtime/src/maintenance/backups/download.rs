@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Fault;
 use catga_host::{BoxFuture, Host, timeout};
 use catga_journal::{ObjectError, Objects};
+use catga_vocabulary::Fault;
 use futures_util::stream::{BoxStream, unfold};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -102,4 +102,4 @@ impl Objects for Download {
     }
 }
 
-catga_core::debug_struct!(Download, |download| created: download.created);
+catga_vocabulary::debug_struct!(Download, |download| created: download.created);

@@ -15,9 +15,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, StreamName, Timestamp};
 use catga_host::{Backoff, Host, timeout};
 use catga_journal::{Ancestry, Journal, RecordWatch, RestorePoint, Survey};
+use catga_vocabulary::{Fault, Offset, StreamName, Timestamp};
 
 use super::refusal::{FOUNDED, Founding, Refusal, is_waived, overtaking, resume_fault, unrelated};
 use super::{may_be_copy, on_background_thread, on_thread};

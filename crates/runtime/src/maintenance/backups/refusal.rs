@@ -1,7 +1,7 @@
 //! The rule of the [gate](super::gate): in which cases a journal does not continue its backups, and what to do then.
 
-use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use catga_journal::{Ancestry, Journal, Replacement, Survey};
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use prost::Message;
 
 use crate::command::lineage::is_resumed;

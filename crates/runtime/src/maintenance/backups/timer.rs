@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_host::{Backoff, timeout};
+use catga_vocabulary::Offset;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Unit;
 

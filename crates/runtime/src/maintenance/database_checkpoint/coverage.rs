@@ -12,11 +12,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use catga_core::{Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Offset, StreamName};
 
-use crate::views::provenance::Provenance;
-use crate::views::stored_view::StoredView;
+use crate::read_models::provenance::Provenance;
+use crate::read_models::stored_view::StoredView;
 
 /// Tracks, for each view, how far its copy in the accepted checkpoint has folded.
 pub(crate) struct ViewCoverage {
@@ -28,7 +28,7 @@ struct CoveredView {
     view: Arc<dyn StoredView>,
     /// The offset of the newest event that retention wants to forget, and that waits for nothing but a checkpoint.
     ///
-    /// This node has already [released](crate::views::copies) that event, that is, agreed to forget it. A checkpoint is
+    /// This node has already [released](crate::read_models::copies) that event, that is, agreed to forget it. A checkpoint is
     /// written as a backup, which takes only view copies that include all released events. So any later checkpoint
     /// covers this offset.
     wanted: AtomicU64,

@@ -5,8 +5,8 @@
 
 use std::fmt;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use crate::{Backup, Backups};
 

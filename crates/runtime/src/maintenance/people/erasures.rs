@@ -11,12 +11,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Offset, person_record};
 use catga_host::{Files, Host};
 use catga_journal::segment::SegmentError;
 use catga_journal::{
     Ancestry, BackupError, Backups, ErasedPeople, Journal, ListedErasures, RecordPage,
 };
+use catga_vocabulary::{Fault, FaultCode, Offset, person_record};
 
 use crate::command::people::erase_stored;
 use crate::command::people::keys::RecordedPerson;

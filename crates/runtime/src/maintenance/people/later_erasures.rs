@@ -12,9 +12,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, person_record};
 use catga_host::{AbortOnDrop, timeout};
 use catga_journal::Backups;
+use catga_vocabulary::{Fault, Offset, person_record};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, SetOnce};
 

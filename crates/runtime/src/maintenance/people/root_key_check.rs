@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Person, StagedPerson};
+use catga_vocabulary::{Fault, FaultCode, Person, StagedPerson};
 
 use crate::command::Commands;
 use crate::command::people::keys::{RecordedPerson, people_added};

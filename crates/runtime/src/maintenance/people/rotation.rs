@@ -7,10 +7,10 @@
 //! The dead letter of an inbox has a key of its own, and may have the data of any person. A new root key for it would
 //! keep that data beyond an erasure. So after an erasure, the rotation fails until the dead letter is settled.
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, person_record};
 use catga_engine::Verdict;
 use catga_host::BoxFuture;
 use catga_journal::Filter;
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent, person_record};
 
 use super::root_key_check::CHECK_PERSON;
 use crate::base::error_texts::ANY_PERSON;

@@ -3,7 +3,7 @@
 //! The journal stores an id in an escaped form, and an id may have several parts. So the text `a/b` may stand for the
 //! id `"a/b"` or for the id `("a", "b")`. This module tries each meaning, and returns the one that the journal knows.
 
-use catga_core::{Fault, StreamName, person_record};
+use catga_vocabulary::{Fault, StreamName, person_record};
 
 use crate::base::tenant_rules::TenantScope;
 use crate::command::Commands;

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, NO_CONTEXT, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StreamName};
 
 use super::blockers::Blockers;
 use super::progress::{REPORTS, ReaderProgress, report_key};
@@ -109,7 +109,7 @@ impl ForgetBatch {
             }
             // For an aggregate's stream, do two more things. Preserve which tenant owns the stream, since that is
             // normally read from its first event. And collect the receipts of the forgotten events for deletion.
-            if stream.category() != catga_core::saga::CATEGORY {
+            if stream.category() != catga_vocabulary::saga::CATEGORY {
                 commands.streams.tenants.keep_owner(&stream, kept, &mut writes).await?;
                 receipts.extend(receipts_before(journal, &stream, kept).await?);
             }

@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Fault, StreamName};
 use catga_journal::KeptFrom;
+use catga_vocabulary::{Fault, StreamName};
 
 use super::progress::{ReaderProgress, report_key};
 use super::queue::RetentionEntry;

@@ -9,9 +9,9 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::Offset;
 use catga_engine::Verdict;
 use catga_journal::{Compaction, HistoryReaders};
+use catga_vocabulary::Offset;
 
 use crate::base::supervisor::WorkKind;
 use crate::command::Commands;

@@ -8,7 +8,7 @@
 use std::mem;
 use std::time::Duration;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::Retention;
 use super::batch::ForgetBatch;

@@ -1,7 +1,7 @@
 //! Fuzzes the keys of the entries in a retention queue: they parse to what was written, and sort by their time.
 
-use catga_core::StreamName;
 use catga_fuzz::Choices;
+use catga_vocabulary::StreamName;
 
 use crate::command::commit::Writes;
 use crate::command::streams::retention_queue::RetentionQueue;

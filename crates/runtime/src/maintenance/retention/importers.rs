@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use parking_lot::Mutex;
 use prost::Message;
 

@@ -4,7 +4,7 @@
 //! *due*, that is, while some events have outlived their retention period. The leader forgets an event only if every
 //! member has reported that it no longer needs the event. A node withdraws its report when it starts.
 
-use catga_core::{Fault, Offset, StreamName};
+use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::DueSummary;

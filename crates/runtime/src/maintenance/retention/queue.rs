@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_engine::RecordHead;
 use catga_journal::{Journal, RecordWatch};
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use crate::base::race::yield_now;
 use crate::command::Commands;

@@ -7,17 +7,17 @@
 
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::Fault;
 
 use super::progress::ReaderProgress;
 use super::{DueSummary, importers};
 use crate::command::Commands;
 use crate::maintenance::database_checkpoint::ViewCoverage;
+use crate::read_models::known_views;
+use crate::read_models::projections::Projector;
+use crate::read_models::tables::TableState;
 use crate::subscribers::{Subscription, ownerless_cursors};
-use crate::views::known_views;
-use crate::views::projections::Projector;
-use crate::views::tables::TableState;
 
 /// The projections, tables and subscribers of this node.
 pub(crate) struct Readers {

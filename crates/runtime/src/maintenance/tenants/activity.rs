@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent};
 use catga_journal::Filter;
+use catga_vocabulary::{Offset, RecordedEvent};
 
 use super::Tenants;
 use crate::command::streams::tenants::{assigned_stream, is_built_in};

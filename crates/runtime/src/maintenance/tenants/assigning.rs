@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, FaultCode, StreamName, split_owner};
+use catga_vocabulary::{Fault, FaultCode, StreamName, split_owner};
 
 use super::scan::StreamScan;
 use super::{is_separated_aggregate, separated_person};
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::streams::tenants::assignment;
+use crate::jobs::stored::StoredSend;
+use crate::jobs::{self, SendRecord};
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::RecordScan;
-use crate::sends::stored::StoredSend;
-use crate::sends::{self, SendRecord};
 
 /// The most streams that one effect assigns.
 const BATCH: usize = 200;
@@ -54,7 +54,7 @@ pub(super) async fn assign_all(commands: &Commands, tenant: &str) -> Result<u64,
     }
     assigned += Box::pin(assign_batch(commands, &batch, tenant)).await?;
 
-    let mut jobs = RecordScan::new(&*commands.node.journal, sends::PREFIX, "");
+    let mut jobs = RecordScan::new(&*commands.node.journal, jobs::PREFIX, "");
     let mut names = Vec::new();
     while let Some(job) = jobs.next::<SendRecord>().await? {
         if job.record.is_assignable() {

@@ -2,7 +2,7 @@
 //!
 //! The tenant of a job or a saga is read from its recorded context, since its name need not have it.
 
-use catga_core::{Fault, FaultCode, split_owner};
+use catga_vocabulary::{Fault, FaultCode, split_owner};
 use futures_util::future::join_all;
 
 use super::scan::StreamScan;
@@ -13,13 +13,13 @@ use crate::command::commit::Writes;
 use crate::command::people::erase_stored;
 use crate::command::people::keys::RecordedPerson;
 use crate::command::people::shared::shared_person;
+use crate::jobs::SendRecord;
+use crate::jobs::stored::StoredSend;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};
 use crate::scheduler::conflicts::Conflicts;
 use crate::scheduler::listing::RecordScan;
-use crate::sends::SendRecord;
-use crate::sends::stored::StoredSend;
-use crate::{sagas, sends};
+use crate::{jobs, sagas};
 
 /// The most jobs or sagas that one effect changes, and the most people who are erased concurrently.
 const BATCH: usize = 64;
@@ -27,7 +27,7 @@ const BATCH: usize = 64;
 /// Returns the number of discarded jobs.
 pub(super) async fn discard_jobs(commands: &Commands, tenant: &str) -> Result<u64, Fault> {
     let journal = commands.node.current_journal().await?;
-    let mut scan = RecordScan::new(journal, sends::PREFIX, "");
+    let mut scan = RecordScan::new(journal, jobs::PREFIX, "");
     let mut names = Vec::new();
     let mut discarded = 0;
     while let Some(send) = scan.next::<SendRecord>().await? {

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::Filter;
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 
 use crate::base::context::NodeContext;
 use crate::base::race::yield_now;

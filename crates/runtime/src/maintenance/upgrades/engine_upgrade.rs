@@ -15,10 +15,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode};
 use catga_engine::{Directive, Verdict};
 use catga_journal::failpoints::Failpoint;
 use catga_journal::{EngineVersions, RestorePoint};
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::base::named_files::may_be_temporary;
 use crate::command::Commands;
@@ -170,7 +170,7 @@ impl AbsentNodes {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::NodeName;
+    use catga_vocabulary::NodeName;
 
     use super::*;
 

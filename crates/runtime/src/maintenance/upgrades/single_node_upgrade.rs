@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, StreamName};
 use catga_engine::{Directive, OLDEST_WRITTEN_ENGINE_VERSION, Verdict};
+use catga_vocabulary::{Fault, StreamName};
 use prost::Message;
 
 use crate::base::context::NodeContext;

@@ -41,8 +41,8 @@ mod tests {
     use std::io;
     use std::sync::Arc;
 
-    use catga_core::{Fault, NodeName};
     use catga_host::{Accept, Connection, Host};
+    use catga_vocabulary::{Fault, NodeName};
     use parking_lot::Mutex;
 
     use super::*;

@@ -7,8 +7,8 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{Fault, NodeName};
 use catga_host::{BoxFuture, Host};
+use catga_vocabulary::{Fault, NodeName};
 
 use crate::{Backend, Backups, Limits, Parts, StartFault};
 

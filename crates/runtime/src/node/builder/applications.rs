@@ -6,7 +6,7 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{DeclaredContract, Layer, Request, RequestVisitor};
+use catga_vocabulary::{DeclaredContract, Layer, Request, RequestVisitor};
 
 use super::Builder;
 use super::assembly::Assembly;

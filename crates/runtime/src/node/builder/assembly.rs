@@ -17,7 +17,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use catga_config::Settings;
-use catga_core::{
+use catga_vocabulary::{
     Each, Event, Layer, Message, PersonCipher, Registry, Request, Scope, Service, Stack, Subscriber,
 };
 
@@ -34,18 +34,18 @@ use crate::command::balance::Announcement;
 use crate::command::catalog::{Catalog, Handler, JoinedHandlers};
 use crate::command::durable::CommandVersions;
 use crate::command::forward::RemoteHandlers;
+use crate::command::read_models::Views;
 use crate::command::releases::Release;
 use crate::command::releases::catalog::Declarations;
-use crate::command::views::Views;
 use crate::history::event_lines::PortableEvents;
+use crate::jobs::schedules::CheckedSchedule;
 use crate::leases::singleton::Singleton;
 use crate::node::health::checks::Checks;
 use crate::node::jobs::Jobs;
 use crate::node::modules::ModuleParts;
 use crate::node::remote_dispatch::RemoteDispatch;
-use crate::sends::schedules::CheckedSchedule;
+use crate::read_models::tables::TableProjector;
 use crate::subscribers::{Subscription, Subscriptions, TimeLimited};
-use crate::views::tables::TableProjector;
 use crate::{SagaHook, StartFault, Wiring};
 
 /// Constructs a service, or returns the reason why it cannot.

@@ -3,7 +3,7 @@
 //!
 //! Each bridge runs as a subscription, so its name must differ from the names of all subscribers.
 
-use catga_core::Layer;
+use catga_vocabulary::Layer;
 
 use super::Builder;
 use super::assembly::Assembly;

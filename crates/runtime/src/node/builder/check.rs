@@ -6,8 +6,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::{Identity, Layer, NodeName};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Identity, Layer, NodeName};
 
 use super::assembly::Assembly;
 use super::{AnyBackend, Builder, Overridable, UntypedBuilder};

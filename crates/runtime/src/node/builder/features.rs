@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Aggregate, Command, IndexName, Layer, Service, Stream, StreamEvent, StreamName};
+use catga_vocabulary::{
+    Aggregate, Command, IndexName, Layer, Service, Stream, StreamEvent, StreamName,
+};
 
 use super::Builder;
 use crate::leases::singleton::Singleton;

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::{Command, Contract, Identity, Layer, Service, Stack, Subscriber};
+use catga_vocabulary::{Command, Contract, Identity, Layer, Service, Stack, Subscriber};
 
 use super::assembly::Assembly;
 use super::{Builder, Options};
@@ -153,12 +153,12 @@ impl<E: Layer, H: Layer> Module<E, H> {
     }
 
     /// As [`Builder::shared_by_tenants`].
-    pub fn shared_by_tenants<A: catga_core::Stream>(self) -> Self {
+    pub fn shared_by_tenants<A: catga_vocabulary::Stream>(self) -> Self {
         Self(self.0.shared_by_tenants::<A>())
     }
 
     /// As [`Builder::index`].
-    pub fn index(self, index: impl Into<catga_core::IndexName>) -> Self {
+    pub fn index(self, index: impl Into<catga_vocabulary::IndexName>) -> Self {
         Self(self.0.index(index))
     }
 
@@ -178,4 +178,4 @@ impl<E: Layer, H: Layer> Module<E, H> {
     }
 }
 
-catga_core::debug_struct!([E, H] Module<E, H>);
+catga_vocabulary::debug_struct!([E, H] Module<E, H>);

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use catga_config::{SETTINGS, Settings};
-use catga_core::{Layer, NodeName};
 use catga_host::Environment;
+use catga_vocabulary::{Layer, NodeName};
 
 use super::{AnyBackend, Builder, UntypedBuilder};
 use crate::base::limits::add_origins;

@@ -1,6 +1,6 @@
 //! The methods of the [`Builder`] that say which stored events the program no longer reads.
 
-use catga_core::Layer;
+use catga_vocabulary::Layer;
 
 use super::Builder;
 use crate::Backend;

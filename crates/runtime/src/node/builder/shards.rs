@@ -7,7 +7,7 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     DeclaredContract, Dispatch, Format, Identity, Layer, Request, RequestVisitor, StreamName,
 };
 

@@ -7,8 +7,8 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use catga_core::{Layer, NodeName, ReadLevel};
 use catga_host::{BoxFuture, Environment, StopSignals, TokioHost};
+use catga_vocabulary::{Layer, NodeName, ReadLevel};
 use futures_util::future::{Either, select};
 
 use super::assembly::Assembly;

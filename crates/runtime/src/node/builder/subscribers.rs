@@ -1,6 +1,6 @@
 //! The methods of the [`Builder`] that declare how subscribers, outboxes and inboxes have changed since former releases.
 
-use catga_core::Layer;
+use catga_vocabulary::Layer;
 
 use super::Builder;
 use crate::Backend;

@@ -9,27 +9,27 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_journal::Watermark;
+use catga_vocabulary::{
     Aggregate, Contract, ContractList, IndexName, Message, Projection, Table, TableBackend,
     TableProjection, TxLink, TypeMap, View, ViewCell, ViewId,
 };
-use catga_journal::Watermark;
 
 use crate::base::late::Late;
 use crate::base::message_type::MessageType;
 use crate::base::reads::check_view_read;
 use crate::base::tenant_rules::TenantRules;
 use crate::command::Running;
+use crate::command::read_models::{AllViews, DeclaredEvents, KnownView, ViewReach, Views};
 use crate::command::releases::EventSchemas;
 use crate::command::releases::catalog::Declared;
-use crate::command::views::{AllViews, DeclaredEvents, KnownView, ViewReach, Views};
 use crate::node::NodeInner;
 use crate::node::inventory::Inventory;
 use crate::outside::Dependencies;
-use crate::views::indexes::{Indexer, Indexers};
-use crate::views::projections::Projector;
-use crate::views::states::DeclaredStates;
-use crate::views::tables::{TableReader, TableState};
+use crate::read_models::indexes::{Indexer, Indexers};
+use crate::read_models::projections::Projector;
+use crate::read_models::states::DeclaredStates;
+use crate::read_models::tables::{TableReader, TableState};
 use crate::{Client, ImportHandle, NodeHandle, Outside, People, StartFault, States};
 
 /// Gives a service its dependencies while it is built: views of projections, tables, and clients of other
@@ -406,7 +406,7 @@ impl Wiring {
 /// projection.
 struct TableOf<T>(PhantomData<T>);
 
-catga_core::debug_struct!(
+catga_vocabulary::debug_struct!(
     Wiring,
     |wiring| projectors: wiring.projectors, tables: wiring.tables, faults: wiring.faults
 );

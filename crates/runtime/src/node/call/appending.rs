@@ -3,11 +3,11 @@
 use std::any::TypeId;
 use std::marker::PhantomData;
 
-use catga_core::{
+use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::{
     Context, EventShape, Fault, Offset, Outcome, Position, Source, StreamEvent, Timestamp,
     count_side_effects, new_event,
 };
-use catga_host::{BoxFuture, timeout};
 
 use super::in_tx::{is_keyed, unkeyed_append};
 use crate::CallOptions;
@@ -181,4 +181,4 @@ pub(crate) async fn wait_until_folded(node: &NodeInner, offset: Offset) {
     let _ = timeout(&**host, wait, visible).await;
 }
 
-catga_core::debug_struct!([S] Appending<'_, S>);
+catga_vocabulary::debug_struct!([S] Appending<'_, S>);

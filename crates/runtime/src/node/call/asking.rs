@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::pin::Pin;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, Query, ReadLevel, TxLink};
+use catga_vocabulary::{Answer, Context, Query, ReadLevel, TxLink};
 
 use crate::CallOptions;
 use crate::base::reads::Reads;
@@ -92,4 +92,4 @@ impl<M: Query> Future for Asking<'_, M> {
     }
 }
 
-catga_core::debug_struct!([M: Query] Asking<'_, M>, |asking| message: M::NAME, level: asking.level);
+catga_vocabulary::debug_struct!([M: Query] Asking<'_, M>, |asking| message: M::NAME, level: asking.level);

@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use catga_core::{Answer, Command, Contract, Failure, Fault, FaultCode, Offers, Query};
+use catga_vocabulary::{Answer, Command, Contract, Failure, Fault, FaultCode, Offers, Query};
 
 use crate::{Node, NodeHandle};
 
@@ -107,4 +107,4 @@ impl<C> Clone for Client<C> {
     }
 }
 
-catga_core::debug_struct!([C: Contract] Client<C>, |_| contract: C::NAME);
+catga_vocabulary::debug_struct!([C: Contract] Client<C>, |_| contract: C::NAME);

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Context, CurrentCall, Envelope, Failure, ReadLevel, Request, Slot};
+use catga_vocabulary::{Answer, Context, CurrentCall, Envelope, Failure, ReadLevel, Request, Slot};
 
 use super::limited::{self, is_limited, is_plain};
 use super::options::replace_context;
@@ -152,7 +152,7 @@ impl<M: Request> Future for CallFuture<'_, M> {
             }
             None => this.current.enter(|| poll_slot(this.slot, cx)),
         };
-        catga_core::count_call::<M>(is_first_poll, &polled);
+        catga_vocabulary::count_call::<M>(is_first_poll, &polled);
         if let Poll::Ready(Err(Failure::Fault(fault))) = &mut polled {
             fault.add_ended_calls(1);
         }

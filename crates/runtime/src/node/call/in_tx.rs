@@ -4,7 +4,7 @@
 //! again, and would charge again. So it may only make calls that have an idempotency key. The rule also holds for
 //! subscribers with a `Tx`, and for the layers, queries and commands without a `Tx` that run within either.
 
-use catga_core::{CallSite, Context, Fault, TxLink};
+use catga_vocabulary::{CallSite, Context, Fault, TxLink};
 
 /// Remembers that a handle to the node was taken or cloned within a `Tx`.
 ///

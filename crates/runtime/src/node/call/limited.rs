@@ -6,8 +6,10 @@
 use std::any::TypeId;
 use std::time::Duration;
 
-use catga_core::{Answer, CommandKind, Context, Envelope, Fault, FaultCode, ReadLevel, Request};
 use catga_host::timeout;
+use catga_vocabulary::{
+    Answer, CommandKind, Context, Envelope, Fault, FaultCode, ReadLevel, Request,
+};
 
 use crate::command::catalog::Handler;
 use crate::node::NodeInner;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Context, Grants, MessageId, Position, TraceContext};
+use catga_vocabulary::{Context, Grants, MessageId, Position, TraceContext};
 
 /// Options of a call, on [`Sending`](crate::Sending), [`Asking`](crate::Asking) and [`Appending`](crate::Appending).
 ///
@@ -37,7 +37,7 @@ pub trait CallOptions: Sized {
     /// ```
     /// # use std::time::Duration;
     /// # use catga_runtime::{CallOptions, Node};
-    /// # async fn example<Pay: catga_core::Command>(node: Node, pay: Pay) {
+    /// # async fn example<Pay: catga_vocabulary::Command>(node: Node, pay: Pay) {
     /// let week = Duration::from_secs(7 * 24 * 60 * 60);
     /// let answer = node.send(pay).key("invoice-17").remembered(week).await;
     /// # }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{self, Poll};
 use std::time::Duration;
 
-use catga_core::{Answer, Command, Context, Replied, TxLink};
+use catga_vocabulary::{Answer, Command, Context, Replied, TxLink};
 use futures_util::FutureExt;
 
 use crate::CallOptions;
@@ -83,4 +83,4 @@ impl<M: Command> Future for Sending<'_, M> {
     }
 }
 
-catga_core::debug_struct!([M: Command] Sending<'_, M>, |_| message: M::NAME);
+catga_vocabulary::debug_struct!([M: Command] Sending<'_, M>, |_| message: M::NAME);

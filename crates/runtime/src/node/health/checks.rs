@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{Timestamp, panic_message};
+use catga_vocabulary::{Timestamp, panic_message};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 

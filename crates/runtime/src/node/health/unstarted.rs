@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use catga_core::StreamName;
+use catga_vocabulary::StreamName;
 
 use crate::base::context::NodeContext;
 use crate::base::supervisor::WorkKind;
-use crate::sends::schedules;
+use crate::jobs::schedules;
 use crate::{Finding, FindingCode, Node};
 
 /// How long a rolling release may take to reach the leader. A record must be missing this long before the warning.

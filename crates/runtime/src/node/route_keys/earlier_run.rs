@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{Answer, Context, Fault, MessageId, Offset, Request, RouteRequest};
 use catga_journal::{Journal, RecordedOutcome};
+use catga_vocabulary::{Answer, Context, Fault, MessageId, Offset, Request, RouteRequest};
 
 use super::{RouteKeys, SentRequest, has_key, has_saga, route_hash};
 use crate::Node;

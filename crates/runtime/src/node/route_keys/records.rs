@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, Offset, StreamName, payload_hash};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName, payload_hash};
 use serde::{Deserialize, Serialize};
 
 use crate::command::commit::Writes;

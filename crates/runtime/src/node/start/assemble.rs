@@ -4,8 +4,8 @@
 use std::mem::take;
 use std::sync::{Arc, OnceLock};
 
-use catga_core::Offset;
 use catga_host::Task;
+use catga_vocabulary::Offset;
 use parking_lot::Mutex;
 
 use crate::base::metrics::Metrics;
@@ -28,11 +28,11 @@ use crate::node::questions::Responders;
 use crate::node::route_keys::RouteRecords;
 use crate::node::serving::Serving;
 use crate::node::{Monitoring, NodeInner, Program};
+use crate::read_models::copies::ViewCopies;
+use crate::read_models::projections::Projections;
+use crate::read_models::tables::Tables;
+use crate::read_models::tables::watch::TableWatch;
 use crate::scheduler::Scheduler;
-use crate::views::copies::ViewCopies;
-use crate::views::projections::Projections;
-use crate::views::tables::Tables;
-use crate::views::tables::watch::TableWatch;
 use crate::{Node, OpenListener};
 
 impl Assembly {

@@ -10,8 +10,8 @@ use crate::maintenance::database_checkpoint::DatabaseCheckpointer;
 use crate::maintenance::rehearsal::rehearse_at_start;
 use crate::maintenance::retention::{Readers, Retention};
 use crate::node::health::keep_checking;
+use crate::read_models::copies::ViewCopies;
 use crate::scheduler::downtime::{LastReading, report_if_uncounted};
-use crate::views::copies::ViewCopies;
 use crate::{Node, StartError, applications};
 
 impl Starting {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::Starting;
 use crate::command::Commands;

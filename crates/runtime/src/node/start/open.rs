@@ -19,8 +19,8 @@ use crate::base::supervisor::Supervisor;
 use crate::command::Commands;
 use crate::command::forward::catch_up;
 use crate::command::releases::catalog::JournalCatalog;
-use crate::sends::stage;
-use crate::views::tables;
+use crate::jobs::stage;
+use crate::read_models::tables;
 
 impl Starting {
     /// Returns the node's [`Commands`], through which the later stages write to the journal.

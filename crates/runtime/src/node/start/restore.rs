@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset};
+use catga_vocabulary::{Fault, Offset};
 
 use super::{Starting, journal_fault};
 use crate::applications::module_move::{check_not_handed_over, note_former_program};
@@ -15,7 +15,7 @@ use crate::command::Commands;
 use crate::maintenance::backups::Comparison;
 use crate::maintenance::people::{check_root_keys, erase_again};
 use crate::maintenance::upgrades::engine_upgrade::EngineUpgrade;
-use crate::views::copies::Recovery;
+use crate::read_models::copies::Recovery;
 use crate::{Refusal, StartError, StartFault};
 
 /// What the next stage, `resume`, needs from this one.

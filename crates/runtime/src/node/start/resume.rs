@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use catga_core::Offset;
 use catga_host::Task;
+use catga_vocabulary::Offset;
 
 use super::restore::Restored;
 use super::standing_down::without_leading;
@@ -13,12 +13,12 @@ use crate::command::Commands;
 use crate::command::streams::snapshots::Snapshots;
 use crate::maintenance::retention::withdraw_report;
 use crate::node::jobs::Jobs;
+use crate::read_models::copies::Recovery;
+use crate::read_models::known_views::check_new;
+use crate::read_models::projections;
+use crate::read_models::stored_view::StoredView;
+use crate::read_models::tables::{Judgement, open_rebuild};
 use crate::scheduler::downtime::LastReading;
-use crate::views::copies::Recovery;
-use crate::views::known_views::check_new;
-use crate::views::projections;
-use crate::views::stored_view::StoredView;
-use crate::views::tables::{Judgement, open_rebuild};
 use crate::{StartError, ViewStore};
 
 /// What the launch needs from the earlier stages.

@@ -4,9 +4,9 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::{MemberState, MembershipChange};
+use catga_vocabulary::NodeName;
 use futures_util::future::{Either, select};
 
 use crate::base::peers::PeerCalls;

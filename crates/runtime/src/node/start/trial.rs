@@ -3,14 +3,14 @@
 
 use std::mem::take;
 
-use catga_core::{Fault, Offset, ReadLevel, TableError};
+use catga_vocabulary::{Fault, Offset, ReadLevel, TableError};
 
 use super::Starting;
 use crate::command::releases::catalog::StoredCatalog;
 use crate::maintenance::rehearsal::rehearse;
 use crate::node::history_types::HistoryTypes;
-use crate::views::known_views::check_new;
-use crate::views::tables;
+use crate::read_models::known_views::check_new;
+use crate::read_models::tables;
 use crate::{Rehearsal, StartFault};
 
 /// What the start of a node would meet on some data.

@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultReason};
 use catga_host::timeout;
+use catga_vocabulary::{Fault, FaultReason};
 
 use super::Dependency;
 use crate::base::retry_hints::text::AT_RATE;

@@ -4,7 +4,7 @@
 //! Results are recorded one at a time, and the function runs after each. A replay delivers them in the same order, so
 //! that a `select` has the same winner again. "Recorded" here means added to the pending writes of the next effect.
 
-use catga_core::saga::StepResult;
+use catga_vocabulary::saga::StepResult;
 
 use super::Machine;
 use super::attempts::UnrecordedResult;

@@ -26,7 +26,7 @@ use super::step_attempt::{StepAttempt, lagging_views};
 use crate::base::job_error::JobError;
 use crate::base::supervisor::Work;
 use crate::command::catalog::{AttemptResult, Handler, PlainAttempt};
-use crate::command::sends::CurrentJob;
+use crate::command::jobs::CurrentJob;
 use crate::sagas::replay::function::{Function, OpenRequest};
 use crate::sagas::step_slots;
 use crate::scheduler::gate::Callee;

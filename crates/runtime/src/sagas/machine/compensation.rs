@@ -16,8 +16,8 @@
 
 use std::time::Duration;
 
-use catga_core::saga::StepResult;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::StepResult;
 
 use super::Machine;
 use super::run::Run;

@@ -8,8 +8,8 @@
 //! Between the two, the saga waits for its children and for other applications, and runs its
 //! [compensations](super::compensation).
 
-use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::attempts::Attempts;
 use super::open_steps::OpenSteps;

@@ -3,8 +3,8 @@
 //! It also finds out if the event can never come because the stream has ended, or if retention may have forgotten the
 //! event. [`rounds`](super::rounds) decides whether the saga may take an event that is found here.
 
-use catga_core::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
 use catga_journal::{EventScan, KeptFrom};
+use catga_vocabulary::{Boundary, Fault, FaultCode, Offset, RecordedEvent, StreamName, Timestamp};
 
 use crate::base::context::{NodeContext, last_event};
 use crate::base::race::yield_now;

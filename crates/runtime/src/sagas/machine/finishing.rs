@@ -14,7 +14,7 @@
 //! function, and counts as awaited. [`remote_answers`](super::remote_answers) handles the attempts in other
 //! applications.
 
-use catga_core::saga::StepResult;
+use catga_vocabulary::saga::StepResult;
 
 use super::retry_policy::is_timeout;
 use super::{Machine, streaks};

@@ -10,7 +10,7 @@ use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use crate::command::catalog::{AttemptResult, Handler};
-use crate::command::sends::CurrentJob;
+use crate::command::jobs::CurrentJob;
 use crate::command::stored::StoredCommand;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::replay::function::Function;

@@ -9,7 +9,7 @@
 //!
 //! An operator then gives the saga the event, or lets it go on without. A wait with `.may_miss_events()` never pauses.
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::Machine;
 use super::event_wait::EventWait;

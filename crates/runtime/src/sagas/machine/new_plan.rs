@@ -3,8 +3,8 @@
 //! Nothing is recorded here; [`planning`](super::planning) does that. An error is a text for operators, and pauses the
 //! saga before the step begins.
 
-use catga_core::Due;
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::Due;
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::attempts::PARALLEL_MAX;
 use super::run::Run;

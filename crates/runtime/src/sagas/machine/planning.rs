@@ -5,9 +5,9 @@
 //! to begin: the record of its wait for an event, the start of its child saga, or the name of the other application
 //! that runs it.
 
-use catga_core::saga::{Action, RequestId, StepRequest};
-use catga_core::{Due, EncodedCommand};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::{Action, RequestId, StepRequest};
+use catga_vocabulary::{Due, EncodedCommand};
 
 use super::attempts::Attempts;
 use super::run::Run;

@@ -15,9 +15,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::Fault;
-use catga_core::saga::StepResult;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::Fault;
+use catga_vocabulary::saga::StepResult;
 
 use super::remote_calls::{Purpose, RemoteResult};
 use super::retry_policy::is_timeout;

@@ -23,10 +23,10 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{Position, payload_hash};
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Position, payload_hash};
 
 use super::attempts::PARALLEL_MAX;
 use super::retry_policy::policy_of;
@@ -34,7 +34,7 @@ use super::run::Run;
 use crate::base::job_error::JobError;
 use crate::calls::receipt::Receipt;
 use crate::calls::{JobAnswer, JobCall, RemoteJob};
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 use crate::command::stored::StoredCommand;
 use crate::sagas::replay::function::Function;
 use crate::scheduler::gate::{Callee, Need};

@@ -3,8 +3,8 @@
 //! [`Run::change_for`] builds the event, and [`Run::complete`] records it. They are separate because a command with a
 //! `Tx` may commit the event in its own effect, and the saga in memory must stay unchanged until that has succeeded.
 
-use catga_core::Fault;
-use catga_core::saga::StepResult;
+use catga_vocabulary::Fault;
+use catga_vocabulary::saga::StepResult;
 
 use super::attempts::Attempts;
 use super::run::Run;

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use catga_core::FaultCode;
+use catga_vocabulary::FaultCode;
 
 use super::remote_calls::{Purpose, time_left};
 use super::run::Run;

@@ -6,8 +6,8 @@
 //! passed, with the fault `step-timed-out`. If another application runs the step, that application is also asked to
 //! withdraw the command.
 
-use catga_core::saga::StepResult;
-use catga_core::{Due, Fault, FaultCode, Retry};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Due, Fault, FaultCode, Retry};
 
 use super::run::Run;
 use crate::sagas::records::event::{Plan, SagaChange};

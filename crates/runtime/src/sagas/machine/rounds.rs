@@ -31,11 +31,11 @@ mod result_search;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use catga_core::{Offset, RecordedEvent, payload_hash};
+use catga_vocabulary::{Offset, RecordedEvent, payload_hash};
 use parking_lot::Mutex;
 
 use self::result_index::ResultIndex;
-use crate::command::sends::Chain;
+use crate::command::jobs::Chain;
 use crate::sagas::records::event::EventCursor;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::waits::searched::Search;

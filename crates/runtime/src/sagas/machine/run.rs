@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use catga_core::saga::Action;
-use catga_core::{Context, Due};
+use catga_vocabulary::saga::Action;
+use catga_vocabulary::{Context, Due};
 use tracing::Span;
 
 use super::open_steps::{OpenSteps, awaited_in};

@@ -12,8 +12,8 @@ mod searching;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::saga::{Action, EventMatcher};
-use catga_core::{Offset, Timestamp, payload_hash};
+use catga_vocabulary::saga::{Action, EventMatcher};
+use catga_vocabulary::{Offset, Timestamp, payload_hash};
 
 use crate::sagas::records::event::{Plan, StepKind};
 use crate::sagas::records::instance::Instance;

@@ -6,9 +6,9 @@
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode};
 use catga_host::BoxFuture;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Fault, FaultCode};
 use tracing::Span;
 
 use crate::base::job_error::JobError;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::saga::StepResult;
+use catga_vocabulary::saga::StepResult;
 
 use super::retry_policy::is_timeout;
 use super::run::Run;

@@ -4,8 +4,8 @@
 //! and any other step completes with the fault `step-timed-out`. A step gets a time limit from `.within(…)`, or when
 //! its retry policy has no attempts left.
 
-use catga_core::Timestamp;
-use catga_core::saga::StepResult;
+use catga_vocabulary::Timestamp;
+use catga_vocabulary::saga::StepResult;
 
 use super::attempts::UnrecordedResult;
 use super::retry_policy;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, Offset};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset};
 
 use crate::sagas::records::event::{Plan, SagaChange, SagaEvent, StepKind};
 use crate::sagas::{SagaId, SagaRecord};

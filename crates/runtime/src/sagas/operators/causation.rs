@@ -3,8 +3,8 @@
 //! The tree gets most of them from the saga's [decoded events](super::decoding). This file adds the current state of an
 //! open saga, and the details of a step's result.
 
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 
 use super::status::code_of;
 use crate::command::catalog::Catalog;

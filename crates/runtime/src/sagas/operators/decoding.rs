@@ -3,7 +3,7 @@
 //! These events are stored as Protocol Buffers, which an operator cannot read in the history. For example, the event
 //! `catga.saga.step-planned` becomes an object with the index, the name, the kind and the input of the step.
 
-use catga_core::{Fault, RecordedEvent};
+use catga_vocabulary::{Fault, RecordedEvent};
 use serde_json::{Value, json};
 
 use crate::command::stored::StoredCommand;

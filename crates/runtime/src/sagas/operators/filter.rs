@@ -3,7 +3,7 @@
 //! A search for open sagas checks their records. A search that includes ended sagas checks events, since an ended saga
 //! has no record. The conditions on the command, the key and the group are not checked here, but by the callers.
 
-use catga_core::{RecordedEvent, Timestamp};
+use catga_vocabulary::{RecordedEvent, Timestamp};
 
 use super::status::outcome_of;
 use crate::base::payload_json::searched_json;

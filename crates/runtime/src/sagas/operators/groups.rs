@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, Timestamp};
+use catga_vocabulary::{Fault, Timestamp};
 use serde::Serialize;
 
 use super::search::IsSpent;

@@ -5,9 +5,9 @@
 
 use std::sync::Arc;
 
-use catga_core::{Context, Fault, FaultCode, MessageId, Offset};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Context, Fault, FaultCode, MessageId, Offset};
 use futures_util::FutureExt;
 
 use super::search::ITEMS_MAX;
@@ -15,7 +15,7 @@ use crate::Listing;
 use crate::base::error_texts::shortened;
 use crate::base::stored_texts::cancel_reason;
 use crate::command::commit::Writes;
-use crate::command::sends::ids::SagaParts;
+use crate::command::jobs::ids::SagaParts;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::note::Note;
 use crate::sagas::records::run_details::RunDetails;

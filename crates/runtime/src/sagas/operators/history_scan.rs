@@ -12,8 +12,8 @@
 //! Many keys may begin with the wanted one: among a million numbers, 11,111 begin with `17`. The first page then has
 //! only the sagas with exactly that key, and the later pages have the others.
 
-use catga_core::{Fault, Offset, RecordedEvent, Timestamp};
 use catga_journal::{Filter, Search};
+use catga_vocabulary::{Fault, Offset, RecordedEvent, Timestamp};
 
 use super::key_lookup::KeyedStreams;
 use super::search::IsSpent;
@@ -21,7 +21,7 @@ use super::status::{code_of, outcome_of};
 use crate::SearchText;
 use crate::base::context::last_event;
 use crate::base::race::yield_now;
-use crate::command::sends::ids::SagaParts;
+use crate::command::jobs::ids::SagaParts;
 use crate::command::stored::read;
 use crate::sagas::records::event::{ANSWERED, BEGAN, ENDED, SagaChange, SagaEvent};
 use crate::sagas::{

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD as BASE64, Engine};
 use bytes::Bytes;
-use catga_core::{
+use catga_vocabulary::{
     EventMeta, MessageId, Position, RecordedEvent, SessionId, StreamName, Tag, Timestamp,
     TraceContext,
 };

@@ -3,10 +3,10 @@
 //! The journal lists the names of its streams, also of ended sagas. A name is `catga.saga/COMMAND/KEY[/PRINCIPAL]`. A
 //! search without a command matches any, since a former release may have had sagas that this one lacks.
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, StreamPattern};
+use catga_vocabulary::{Fault, Offset, StreamName};
 
-use crate::command::sends::ids::saga_stream;
+use crate::command::jobs::ids::saga_stream;
 use crate::sagas::{FoundSaga, PREFIX, SagaFilter, SagaId, Sagas};
 
 /// The most sagas whose streams a search follows. If more keys have the wanted beginning, it reads the whole history.

@@ -5,11 +5,11 @@
 //! prefix, the scan can jump over the other records. For example, to find keys that begin with `o-17`, it jumps to
 //! `PlaceOrder/o-17`, reads the matches, and then jumps to the next command.
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use super::search::IsSpent;
-use crate::command::sends::ids::saga_stream;
+use crate::command::jobs::ids::saga_stream;
 use crate::sagas::{PREFIX, SagaFilter, SagaId, SagaRecord, Sagas};
 use crate::scheduler::listing::{RecordScan, ScannedRecord};
 

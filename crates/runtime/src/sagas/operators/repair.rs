@@ -14,7 +14,7 @@
 //!
 //! [`retry_blocked_by_code`] needs no operator. It retries the sagas that a new release may be able to run.
 
-use catga_core::{Command, EncodedCommand, Fault, FaultCode};
+use catga_vocabulary::{Command, EncodedCommand, Fault, FaultCode};
 use futures_util::StreamExt;
 
 use crate::sagas::records::event::{Plan, SagaChange, StoredResult};

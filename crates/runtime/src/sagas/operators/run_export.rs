@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::incident::IncidentRun;
 use crate::command::catalog::Catalog;

@@ -4,7 +4,7 @@
 //! ended sagas reads [the history](super::history_scan) instead. Each search has a budget of time. When that is spent,
 //! the search returns what it has found, and says where the next page begins.
 
-use catga_core::{Context, Fault, Timestamp};
+use catga_vocabulary::{Context, Fault, Timestamp};
 use serde::Serialize;
 
 use super::awaited::awaited;

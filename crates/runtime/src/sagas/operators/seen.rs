@@ -7,8 +7,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use catga_core::{Fault, Offset, Position};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, Position};
 use serde::{Serialize, Serializer};
 
 use crate::command::Commands;

@@ -4,8 +4,8 @@
 //! warehouse, which is then shut down for good. An operator finds out whether the goods were reserved, and **settles**
 //! the step with that fact.
 
-use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Fault, FaultCode};
 
 use crate::command::commit::Writes;
 use crate::sagas::SagaHandle;

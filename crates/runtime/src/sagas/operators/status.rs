@@ -3,8 +3,8 @@
 //! `sagas show` and the dashboard show this status. Payloads appear as JSON, so that a reader does not need the
 //! program's types. A program that has the types can get the input and the answer as values of its command.
 
-use catga_core::saga::StepResult;
-use catga_core::{Answer, Fault, Position, Request, Timestamp};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Answer, Fault, Position, Request, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 

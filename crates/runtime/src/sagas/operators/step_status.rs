@@ -4,7 +4,7 @@
 //! operators need, such as positions and past failures. The saga's current failures, and its `Blocker` if it is paused
 //! or stuck, say what is wrong at the moment.
 
-use catga_core::{Position, Timestamp};
+use catga_vocabulary::{Position, Timestamp};
 use serde::Serialize;
 use serde_json::Value;
 

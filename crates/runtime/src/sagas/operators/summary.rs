@@ -4,7 +4,7 @@
 //! is a hash of the command, the state, the code of the error, and the text of the error without the parts that differ
 //! between sagas.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -12,7 +12,7 @@ use crate::base::error_cause::cause;
 use crate::base::error_texts::ErrorTexts;
 use crate::base::stored_texts;
 use crate::base::stored_texts::NameInReason;
-use crate::command::sends::ids::{SagaParts, saga_parts};
+use crate::command::jobs::ids::{SagaParts, saga_parts};
 use crate::sagas::{FailedAttempts, PREFIX, SagaId, SagaRecord, SagaState};
 
 /// The command, the key and the principal that identify a saga.

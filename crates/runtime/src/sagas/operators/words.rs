@@ -6,9 +6,9 @@
 //! This file must give the words of everything that [`SagaFilter::match_in`](super::filter::SagaFilter::match_in)
 //! searches. More words need another extension of the summaries, since the existing files lack them.
 
-use catga_core::NewEvent;
 use catga_engine::{Effect, Metadata};
 use catga_journal::Search;
+use catga_vocabulary::NewEvent;
 
 use super::filter::EVENTS_WITH_TEXT;
 use super::status::outcome_of;

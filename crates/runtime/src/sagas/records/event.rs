@@ -9,7 +9,7 @@ mod plan;
 
 use std::collections::BTreeMap;
 
-use catga_core::{EventMeta, Fault, NewEvent, RecordedEvent, StreamName, Timestamp};
+use catga_vocabulary::{EventMeta, Fault, NewEvent, RecordedEvent, StreamName, Timestamp};
 use prost::{Message, Oneof};
 
 pub(crate) use self::plan::{Plan, StepKind};
@@ -18,8 +18,8 @@ use super::remote_step::Settlement;
 pub(crate) use super::stored_result::{ResultKind, StoredResult};
 use crate::base::placement::HashedShard;
 use crate::calls::RemoteJob;
+use crate::command::jobs::Cause;
 use crate::command::secrets::EncodedKey;
-use crate::command::sends::Cause;
 use crate::command::stored::{
     FORMAT_WITH_ID_KEY, StoredCommand, StoredContext, decode, encode, encode_in,
 };

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, StreamName};
 
 use super::record::FailingStep;
 use crate::command::commit::Writes;

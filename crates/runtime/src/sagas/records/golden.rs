@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use catga::Saga;
-use catga_core::saga::{Driver, SagaInfo};
-use catga_core::{Context, FaultCode, StreamName, Timestamp};
+use catga_vocabulary::saga::{Driver, SagaInfo};
+use catga_vocabulary::{Context, FaultCode, StreamName, Timestamp};
 use prost::Message;
 use uuid::Uuid;
 
 use super::event::{EventCursor, MissedEvents, Plan, RunStart, SagaChange, SagaEvent, Skip};
 use super::record::{Blocker, SagaRecord};
 use crate::base::retry_hints::{Reason, RetryHints};
-use crate::command::sends::Cause;
+use crate::command::jobs::Cause;
 use crate::sagas::waits::paused_children::PauseNote;
 use crate::sagas::waits::receipts::Receipt;
 use crate::scheduler::failures::Failures;

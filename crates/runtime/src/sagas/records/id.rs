@@ -10,15 +10,15 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use catga_core::saga::CATEGORY;
-use catga_core::{Context, Fault, MessageId, Offset, StreamName};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::saga::CATEGORY;
+use catga_vocabulary::{Context, Fault, MessageId, Offset, StreamName};
 
 use crate::command::Commands;
 use crate::command::admission::former_keys::{check_sender_known, is_former_saga};
 use crate::command::commit::Writes;
-use crate::command::sends::ids::{SagaParts, saga_parts, saga_stream};
+use crate::command::jobs::ids::{SagaParts, saga_parts, saga_stream};
 use crate::command::stored::derived_key;
 use crate::sagas::job::QUEUE;
 use crate::scheduler::time::{Now, Time};
@@ -158,4 +158,4 @@ impl SagaId {
     }
 }
 
-catga_core::format_by!(Display for SagaId, |id, f| f.write_str(id.job()));
+catga_vocabulary::format_by!(Display for SagaId, |id, f| f.write_str(id.job()));

@@ -13,7 +13,7 @@ mod loading;
 
 use std::time::Duration;
 
-use catga_core::{Condition, Offset, StreamName, Timestamp};
+use catga_vocabulary::{Condition, Offset, StreamName, Timestamp};
 
 use super::event::{RunStart, RunSummary, SagaChange, SagaEvent};
 use super::failure_records::StepFailures;

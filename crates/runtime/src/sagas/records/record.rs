@@ -14,8 +14,8 @@
 //! A run has its *outcome* once the function has ended or the saga was cancelled. One effect may take a saga through
 //! several states: a saga that replies and has nothing to compensate ends at once.
 
-use catga_core::payload_hash;
-use catga_core::saga::StepRequest;
+use catga_vocabulary::payload_hash;
+use catga_vocabulary::saga::StepRequest;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 

@@ -19,13 +19,13 @@ mod lost;
 
 use std::collections::BTreeMap;
 
-use catga_core::{Offset, Position, Timestamp};
+use catga_vocabulary::{Offset, Position, Timestamp};
 use prost::Message;
 
 pub use self::lost::LostStep;
 pub(crate) use self::lost::{FoundStep, has_called, last_answer, lost_steps};
 use crate::calls::RemoteJob;
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 
 /// The content of a `Settled` event: a remote step or compensation has run, or will never run.
 #[derive(Clone, PartialEq, Message)]

@@ -4,7 +4,7 @@
 //! The [history](super::run_history) is folded from the same events. It leaves these details out, so that a worker
 //! spends neither time nor memory on them.
 
-use catga_core::{EventMeta, Position, Timestamp};
+use catga_vocabulary::{EventMeta, Position, Timestamp};
 use serde::Serialize;
 
 use super::event::{SagaChange, SagaEvent};

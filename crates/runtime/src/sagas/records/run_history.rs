@@ -13,7 +13,7 @@ mod recorded_step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 pub use self::compensation::CompensationState;
 pub(crate) use self::recorded_step::RecordedStep;

@@ -4,8 +4,8 @@
 //! the payload as it is. [`upcast`](super::upcast) brings a reply of a past version into the current schema.
 
 use bytes::Bytes;
-use catga_core::saga::StepResult;
-use catga_core::{
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{
     EncodedRejection, EventMeta, Fault, FaultCode, Offset, Position, RecordedEvent, StreamName,
     Timestamp,
 };

@@ -8,8 +8,8 @@
 //! Another release may also have recorded a value that this one would drop. [`check_commands`] and [`check_call`] find
 //! such values, and the saga then pauses until a release reads them.
 
-use catga_core::saga::{Action, StepRequest, StepResult};
-use catga_core::{
+use catga_vocabulary::saga::{Action, StepRequest, StepResult};
+use catga_vocabulary::{
     Answer, DomainError, EncodedCommand, Fault, FaultCode, Format, Outcome, Request, Wire,
 };
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use catga_core::saga::Action;
+use catga_vocabulary::saga::Action;
 
 use super::function::Function;
 use crate::command::catalog::Catalog;

@@ -30,9 +30,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use catga_core::StreamName;
-use catga_core::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::StreamName;
+use catga_vocabulary::saga::{Action, Driver, RequestId, SagaInfo, StepRequest, StepResult};
 
 use self::drops::DropTrials;
 use self::matching::UndecidedRequest;
@@ -41,7 +41,7 @@ use super::id_names::IdNames;
 use super::stand_ins::StandIns;
 use super::unclaimed::UnclaimedSteps;
 use crate::command::catalog::{Catalog, Handler, SagaHandler};
-use crate::command::sends::CurrentJob;
+use crate::command::jobs::CurrentJob;
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::record::Blocker;
 use crate::sagas::records::run_history::RunHistory;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{StreamName, payload_hash};
+use catga_vocabulary::{StreamName, payload_hash};
 
 use crate::sagas::records::instance::STEPS_MAX;
 use crate::sagas::records::run_history::RunHistory;
@@ -38,7 +38,7 @@ impl IdNames {
     }
 
     /// Notes that the function has asked for `names`, which come from
-    /// [`Driver::take_ids`](catga_core::saga::Driver::take_ids). At most [`STEPS_MAX`] names are tracked.
+    /// [`Driver::take_ids`](catga_vocabulary::saga::Driver::take_ids). At most [`STEPS_MAX`] names are tracked.
     pub(super) fn note_asked(&mut self, names: Vec<StreamName>) {
         for name in names {
             let hash = payload_hash(key_of(&name).as_bytes()) as u32;

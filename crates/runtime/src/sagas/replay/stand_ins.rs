@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::Timestamp;
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::Timestamp;
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::unclaimed::{Likeness, UnclaimedSteps, has_same_input};
 use crate::base::stored_texts::QUOTE;

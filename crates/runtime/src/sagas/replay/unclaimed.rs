@@ -7,8 +7,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
-use catga_core::payload_hash;
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::payload_hash;
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use crate::command::catalog::Catalog;
 use crate::command::payload_order::{PayloadOrder, tuples_differ};

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::task;
 use std::task::Poll;
 
-use catga_core::{
+use catga_vocabulary::{
     Answer, Call, CatchPanic, Context, Dispatch, EncodedCommand, Envelope, Layer, NO_CONTEXT,
     Report, Request, Slot, check, within_layers,
 };
@@ -26,7 +26,7 @@ use self::caller::Caller;
 use crate::base::metrics::HandlerMetrics;
 use crate::command::durable::command_log::{ObservedCall, layer_panicked};
 use crate::command::payload_order::list_order;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 use crate::sagas::SagaRuntime;
 use crate::sagas::records::upcast::decode_answer;
 

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, MessageId, Offset};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, MessageId, Offset};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

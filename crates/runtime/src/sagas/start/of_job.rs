@@ -6,15 +6,15 @@
 
 use std::time::Duration;
 
-use catga_core::saga::StepResult;
-use catga_core::{Fault, FaultCode, Offset, Outcome, StreamName};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Fault, FaultCode, Offset, Outcome, StreamName};
 
 use crate::base::race::unless;
 use crate::base::stored_texts::{cancel_reason, with_saga_state};
 use crate::command::admission::job_keys::OWNER;
 use crate::command::commit::Writes;
+use crate::command::jobs::GotEvents;
 use crate::command::schemas::CommandSchemas;
-use crate::command::sends::GotEvents;
 use crate::command::stored::{read, unreadable};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{SagaId, SagaRecord};

@@ -5,7 +5,7 @@
 //! saga: the call gets the answer of the existing one.
 
 use bytes::Bytes;
-use catga_core::{Answer, Fault, FaultCode, Format, Request};
+use catga_vocabulary::{Answer, Fault, FaultCode, Format, Request};
 
 use crate::command::schemas::CommandSchemas;
 use crate::command::stored::StoredCommand;

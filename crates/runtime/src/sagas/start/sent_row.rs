@@ -8,10 +8,10 @@
 use std::time::Duration;
 
 use catga_broker::Unavailable;
-use catga_core::{Context, Fault, FaultCode};
 use catga_host::{Backoff, timeout};
+use catga_vocabulary::{Context, Fault, FaultCode};
 
-use crate::command::sends::ids::SagaParts;
+use crate::command::jobs::ids::SagaParts;
 use crate::sagas::{SagaId, SagaRuntime};
 
 /// The pauses between two checks. The first pauses are about as long as the inbox waits between its polls.

@@ -3,14 +3,14 @@
 //! No caller gets the answer of such a saga, so its failure would go unnoticed. For example, a handler sends
 //! `ChargeInvoice`, whose saga answers with a fault. The worker then logs a warning and raises a finding.
 
-use catga_core::{Fault, FaultCode, Offset};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use crate::FindingCode;
 use crate::base::context::NodeContext;
 use crate::base::stored_texts::cancel_reason;
 use crate::command::admission::job_keys;
 use crate::command::catalog::Catalog;
-use crate::command::sends::ids::SagaParts;
+use crate::command::jobs::ids::SagaParts;
 use crate::sagas::records::event::{ResultKind, SagaChange, SagaEvent, StepKind};
 use crate::sagas::records::id::SagaId;
 use crate::sagas::records::instance::Instance;

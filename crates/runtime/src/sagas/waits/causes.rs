@@ -13,11 +13,11 @@
 //!
 //! This file also lists the events that a saga has received, for an application that has called the saga.
 
-use catga_core::Fault;
 use catga_journal::Journal;
+use catga_vocabulary::Fault;
 
 use crate::calls::RemoteJob;
-use crate::command::sends::{Cause, CauseOfJob, Chain, CurrentJob, GotEvents};
+use crate::command::jobs::{Cause, CauseOfJob, Chain, CurrentJob, GotEvents};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::records::run_history::RunHistory;
 use crate::sagas::replay::function::Function;

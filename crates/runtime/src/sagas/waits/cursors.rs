@@ -11,10 +11,10 @@
 //!
 //! The root removes all records of the family before it ends.
 
-use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, StreamName, payload_hash};
 
-use crate::command::sends::Cause;
+use crate::command::jobs::Cause;
 use crate::command::stored::{derived_key, encode};
 use crate::sagas::records::event::{EventCursor, Plan, RunStart, SagaChange, StepKind};
 use crate::sagas::records::instance::Instance;

@@ -9,8 +9,8 @@
 //! The event cannot be given to the second child, since the first may still be using it when the second begins. So
 //! the second child pauses.
 
-use catga_core::{Fault, FaultCode, Offset};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use crate::sagas::records::event::{
     COMPLETED, EventCursor, Plan, ResultKind, SagaChange, SagaEvent, StepKind, StoredResult,

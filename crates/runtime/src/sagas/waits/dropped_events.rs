@@ -17,8 +17,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::payload_hash;
-use catga_core::saga::StepRequest;
+use catga_vocabulary::payload_hash;
+use catga_vocabulary::saga::StepRequest;
 
 use crate::sagas::records::event::Plan;
 

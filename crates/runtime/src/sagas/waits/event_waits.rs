@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use catga_core::saga::EventMatcher;
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::saga::EventMatcher;
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::SetOnce;
@@ -227,7 +227,7 @@ impl EventWaits {
             let stream = &event.meta.stream;
             if categories.contains(stream.category()) {
                 // A wait names a person without the tenant.
-                let (awaited, _) = catga_core::split_owner(stream.as_str());
+                let (awaited, _) = catga_vocabulary::split_owner(stream.as_str());
                 by_stream.entry(StreamName::from_stored(awaited)).or_default().push(event);
             }
         }

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, StreamName};
 use prost::Message;
 
 use crate::command::stored::{derived_key, encode, read};

@@ -18,12 +18,12 @@
 //! A receipt is written in the effect that records the result of the wait. No saga knows when its chain ends, so a
 //! receipt stays until its event is forgotten.
 
-use catga_core::{Fault, StreamName, payload_hash};
 use catga_journal::{Journal, KeptFrom};
+use catga_vocabulary::{Fault, StreamName, payload_hash};
 use prost::Message;
 
 use super::causes::ChainRound;
-use crate::command::sends::Chain;
+use crate::command::jobs::Chain;
 use crate::command::stored::{derived_key, encode, read};
 use crate::sagas::records::event::{EventCursor, Plan};
 use crate::sagas::records::instance::Instance;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{StreamName, payload_hash};
+use catga_vocabulary::{StreamName, payload_hash};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard};
 

@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use catga_core::Fault;
-use catga_core::saga::Action;
+use catga_vocabulary::Fault;
+use catga_vocabulary::saga::Action;
 
 use crate::base::race::yield_now;
 use crate::base::supervisor::WorkKind;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_journal::{Journal, KeptFrom};
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use super::event_waits::{WaitRecord, build_of_waits, prefix_of_waits};
 use crate::base::race::yield_now;

@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
-use catga_core::{Boundary, Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Boundary, Fault, Offset, RecordedEvent, StreamName};
 
 use super::event_waits::{WaitRecord, prefix_of_waits, wait_key};
 use crate::base::race::yield_now;

@@ -10,9 +10,9 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::{CatchPanic, Fault, Offset};
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{CatchPanic, Fault, Offset};
 
 use super::callees::Next;
 use super::{LONG_REPLAY_STEPS, StopReason, Worker};

@@ -20,8 +20,8 @@
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::Failure;
-use catga_core::saga::StepResult;
+use catga_vocabulary::Failure;
+use catga_vocabulary::saga::StepResult;
 use parking_lot::Mutex;
 use tracing::Instrument;
 

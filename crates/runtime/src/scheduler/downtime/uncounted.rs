@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, NO_CONTEXT};
 use catga_host::timeout;
+use catga_vocabulary::{Fault, NO_CONTEXT};
 
 use super::{DOWNTIMES, Downtimes, LastReading, Now, record_clocks};
 use crate::FindingCode;

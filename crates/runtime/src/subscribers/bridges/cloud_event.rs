@@ -3,7 +3,7 @@
 //! The attributes follow CloudEvents 1.0: <https://github.com/cloudevents/spec/blob/main/cloudevents/spec.md>.
 
 use catga_broker::BrokerMessage;
-use catga_core::{Context, RecordedEvent, TraceContext};
+use catga_vocabulary::{Context, RecordedEvent, TraceContext};
 use xxhash_rust::xxh3::Xxh3;
 
 /// The longest correlation id that a command takes from a message, in bytes. There is a limit because each effect of

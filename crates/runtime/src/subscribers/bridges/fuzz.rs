@@ -2,8 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use catga_broker::BrokerMessage;
-use catga_core::StreamName;
 use catga_fuzz::Choices;
+use catga_vocabulary::StreamName;
 
 use super::cloud_event::context_of;
 use super::inbox::failed_message::{FailedMessage, PartitionNotice};

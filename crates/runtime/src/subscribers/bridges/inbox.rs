@@ -60,7 +60,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, Consumer, Source};
-use catga_core::{Command, Retry, SendPolicy, StreamName};
+use catga_vocabulary::{Command, Retry, SendPolicy, StreamName};
 
 use self::intake::RunIntake;
 use self::mapping::CommandMapping;
@@ -259,7 +259,7 @@ impl Inbox {
     }
 
     /// Declares that only an outbox of this cluster writes to the source, so that its messages may have an encrypted
-    /// [`Personal`](catga_core::Personal).
+    /// [`Personal`](catga_vocabulary::Personal).
     ///
     /// By default such a message becomes a dead letter. Another producer could send the encrypted data of any person,
     /// and a response would decrypt it.
@@ -287,7 +287,7 @@ impl Inbox {
 
     /// Limits the attempts at each message, and sets the delays between them. The later messages of a queue or a
     /// partition wait meanwhile. A message that becomes a send, such as one whose handler takes no `Tx`, gets this
-    /// policy as its [`retry`](catga_core::SendOptions::retry).
+    /// policy as its [`retry`](catga_vocabulary::SendOptions::retry).
     pub fn retry(mut self, retry: Retry) -> Self {
         self.policy.retry = Some(retry);
         self

@@ -19,8 +19,8 @@ use std::fmt;
 use std::future::ready;
 
 use catga_broker::{BrokerMessage, Destination};
-use catga_core::{FoldError, RecordedEvent, StartFrom, StreamEvent};
 use catga_host::BoxFuture;
+use catga_vocabulary::{FoldError, RecordedEvent, StartFrom, StreamEvent};
 
 use super::{EventSet, MapError};
 use crate::base::message_type::MessageType;

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Each, Fault, OnFailure};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Each, Fault, OnFailure};
 
 use super::inbox::failed_message::FAILED;
 use super::{InboxTarget, OutboxTarget};

@@ -7,7 +7,7 @@
 //! The record is an ordinary cursor. If the leader's release lacks the subscriber, the leader reports that no node runs
 //! this subscriber, and keeps all events after the cursor.
 
-use catga_core::{Fault, NO_CONTEXT, Offset, StartFrom};
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset, StartFrom};
 
 use super::progress::SubscriberProgress;
 use super::records::RecordKeys;

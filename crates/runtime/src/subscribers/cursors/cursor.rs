@@ -3,8 +3,8 @@
 //! One effect can hold several events, so an offset alone is not enough. A subscriber that has processed the first two
 //! events of the effect at offset 7 has the cursor `{ upto: 6, done: 2 }`.
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{EventScan, Journal};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 /// The position of one event in the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

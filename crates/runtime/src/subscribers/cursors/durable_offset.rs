@@ -3,8 +3,8 @@
 //! A subscriber needs the events after its stored cursor, since it continues there after a restart or a failover. It
 //! also needs its dead letters and the *parked* events, which wait behind a dead letter of their stream.
 
-use catga_core::{Fault, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, RecordedEvent, StreamName};
 
 use super::cursor::{Cursor, EventPosition};
 use super::records::{RecordKeys, StoredCursor};

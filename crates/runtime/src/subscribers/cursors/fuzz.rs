@@ -1,7 +1,7 @@
 //! Fuzzes the records of a subscriber: valid ones round-trip, and damaged ones are rejected or still round-trip.
 
-use catga_core::{Offset, StreamName, Timestamp};
 use catga_fuzz::{Choices, allocated};
+use catga_vocabulary::{Offset, StreamName, Timestamp};
 
 use super::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};
 use super::records::{

@@ -11,9 +11,9 @@ mod movement;
 use std::mem;
 use std::sync::{Arc, Weak};
 
-use catga_core::{Fault, Offset, StreamName};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use super::cursor::{Coverage, Cursor, EventPosition};
 use super::records::{RecordKeys, StoredCursor, changes_value, queue_value, unreadable};
@@ -263,7 +263,7 @@ pub(crate) async fn read_queue(
 
 #[cfg(test)]
 mod tests {
-    use catga_core::Timestamp;
+    use catga_vocabulary::Timestamp;
 
     use super::*;
 

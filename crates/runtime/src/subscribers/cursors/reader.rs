@@ -3,7 +3,7 @@
 //! Nothing is recorded for a single delivery. So the answer is derived from the subscriber's cursor, its queue of
 //! failed events, and the latest requests to discard a dead letter.
 
-use catga_core::{Each, Fault, Offset, StreamName};
+use catga_vocabulary::{Each, Fault, Offset, StreamName};
 
 use super::cursor::{Cursor, EventPosition};
 use super::progress::SubscriberProgress;

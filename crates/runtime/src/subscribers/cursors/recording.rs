@@ -15,9 +15,11 @@ mod status;
 
 use std::time::Duration;
 
-use catga_core::{Context, Fault, Message, NewEvent, Offset, OnFailure, RecordedEvent, Timestamp};
 use catga_engine::Verdict;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{
+    Context, Fault, Message, NewEvent, Offset, OnFailure, RecordedEvent, Timestamp,
+};
 
 use super::cursor::{EventPosition, ProcessedRange};
 use super::progress::SubscriberProgress;
@@ -26,7 +28,7 @@ use crate::base::failure_events::{DeliveryFailed, failure_event};
 use crate::base::work_error::WorkError;
 use crate::command::commit::{InternalEffect, Writes};
 use crate::command::faults::invalid_effect;
-use crate::command::sends::Cause;
+use crate::command::jobs::Cause;
 use crate::subscribers::dead_letters::queue::{FailedEvent, QueueChange};
 use crate::subscribers::delivery::outcome::StopReason;
 use crate::subscribers::delivery::owner::Owner;

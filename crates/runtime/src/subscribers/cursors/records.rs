@@ -13,7 +13,7 @@ mod messages;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset, StreamName};
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 use prost::Message;
 
 use self::messages::{ChangesRecord, CursorRecord, EntryRecord, PositionRecord, QueueRecord};

@@ -1,7 +1,7 @@
 //! Counts the events that a subscriber or a bridge has not processed yet, for the report of an export.
 
-use catga_core::{Fault, RecordedEvent};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, RecordedEvent};
 
 use super::cursor::EventPosition;
 use super::progress::{read_progress, read_queue};

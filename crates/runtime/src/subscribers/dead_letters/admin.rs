@@ -5,8 +5,8 @@
 
 use std::ops::RangeInclusive;
 
-use catga_core::{Fault, FaultCode, Offset, Position};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, Offset, Position};
 
 use super::overflow::read_with_overflow;
 use super::queue::DeadLetterQueue;

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName, Timestamp};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName, Timestamp};
 
 use super::parked::Parked;
 use super::queue::{DeadLetterQueue, FailedEvent, StreamEntry};

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 
-use catga_core::{Fault, RecordedEvent, StreamName};
+use catga_vocabulary::{Fault, RecordedEvent, StreamName};
 
 use crate::subscribers::PAGE;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};

@@ -31,7 +31,7 @@ use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 
-use catga_core::{RecordedEvent, StreamName, Timestamp};
+use catga_vocabulary::{RecordedEvent, StreamName, Timestamp};
 
 use super::overflow::Overflow;
 use super::parked::{Parked, ParkedRange};
@@ -390,7 +390,7 @@ impl DeadLetterQueue {
 
 #[cfg(test)]
 mod tests {
-    use catga_core::Offset;
+    use catga_vocabulary::Offset;
 
     use super::*;
 

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, NewEvent, Offset, RecordedEvent, StreamName};
 
 use super::queue::FailedEvent;
 use crate::base::dead_letter::{DeadLetterRequest, own_event};

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, RecordedEvent};
 use catga_host::{AbortOnDrop, Host, timeout};
+use catga_vocabulary::{Fault, RecordedEvent};
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, oneshot};
 

@@ -1,8 +1,8 @@
 //! Finds out whether any subscriber takes a [failure event](crate::base::failure_events). If none does, the event is
 //! not recorded.
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use crate::command::Commands;
 use crate::subscribers::recorded_subscribers;

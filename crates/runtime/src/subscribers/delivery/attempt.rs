@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Condition, FaultKind, Offset, RecordedEvent};
+use catga_vocabulary::{Condition, FaultKind, Offset, RecordedEvent};
 
 use super::outcome::{DeliveryOutcome, StopReason};
 use super::owner::Owner;
@@ -13,7 +13,7 @@ use super::ownership_epoch::OwnershipEpoch;
 use super::run::{Rerun, Staged, permanent};
 use super::target::{DeliveryError, SubscriptionTarget};
 use crate::base::work_error::WorkError;
-use crate::command::views::{CONTENTION_REMEDY, Contest, Guards, Turn};
+use crate::command::read_models::{CONTENTION_REMEDY, Contest, Guards, Turn};
 use crate::subscribers::bridges::inbox::subscriber::retry_failed_message;
 use crate::subscribers::cursors::progress::SubscriberProgress;
 

@@ -5,15 +5,15 @@
 
 use std::sync::Arc;
 
-use catga_core::{Context, RecordedEvent, Staged, StreamName, Tx};
+use catga_vocabulary::{Context, RecordedEvent, Staged, StreamName, Tx};
 
 use super::owner::Owner;
 use super::run::{permanent, transient};
 use super::target::DeliveryError;
 use crate::command::effect::Author;
-use crate::command::sends::names::Replaced;
-use crate::command::sends::{Cause, SendOrigin};
-use crate::command::views::Guards;
+use crate::command::jobs::names::Replaced;
+use crate::command::jobs::{Cause, SendOrigin};
+use crate::command::read_models::Guards;
 
 /// The [`Author`] of the effect of one delivery.
 pub(super) struct DeliveryAuthor<'a> {

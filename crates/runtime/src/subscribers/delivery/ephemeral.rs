@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Delivery, Scope, Subscriber, SubscriberError};
 use catga_host::{Host, timeout};
+use catga_vocabulary::{Delivery, Scope, Subscriber, SubscriberError};
 use futures_util::FutureExt;
 
 use crate::base::context::NodeContext;

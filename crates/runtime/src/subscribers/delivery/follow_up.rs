@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Context, Delivery, Event, RecordedEvent, SubscriberError, Tx};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Context, Delivery, Event, RecordedEvent, SubscriberError, Tx};
 
 use super::outcome::StopReason;
 use super::owner::Owner;

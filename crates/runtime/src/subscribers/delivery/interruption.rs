@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use catga_core::Fault;
 use catga_host::BoxFuture;
+use catga_vocabulary::Fault;
 
 use super::pause::resting;
 use crate::Pausable;

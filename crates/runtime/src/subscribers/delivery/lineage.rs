@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use crate::command::Commands;
 use crate::command::lineage::Lineage;

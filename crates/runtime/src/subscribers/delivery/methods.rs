@@ -6,7 +6,7 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{Each, Event, Layer, RecordedEvent, Subscriber};
+use catga_vocabulary::{Each, Event, Layer, RecordedEvent, Subscriber};
 
 use super::follow_up::FollowUp;
 use super::run::permanent;

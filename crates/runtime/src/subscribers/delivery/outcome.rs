@@ -1,7 +1,7 @@
 //! How an attempt to deliver an event can end, and why a node stops delivering a subscriber's events. Such a stop ends
 //! the node's [ownership epoch](super::ownership_epoch).
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::target::DeliveryError;
 use crate::base::work_error::WorkError;

@@ -20,9 +20,9 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent, Timestamp};
 use catga_host::{Host, timeout};
 use catga_journal::{Journal, Watermark};
+use catga_vocabulary::{Offset, RecordedEvent, Timestamp};
 use parking_lot::Mutex;
 
 use super::outcome::StopReason;

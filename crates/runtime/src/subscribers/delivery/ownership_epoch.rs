@@ -30,8 +30,8 @@ use std::convert::Infallible;
 use std::mem;
 use std::sync::Arc;
 
-use catga_core::Offset;
 use catga_journal::{RecordWatch, Watermark};
+use catga_vocabulary::Offset;
 
 use super::outcome::StopReason;
 use super::owner::Owner;

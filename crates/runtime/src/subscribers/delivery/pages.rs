@@ -2,18 +2,18 @@
 //!
 //! A subscriber with a `concurrency` reads its pages here too, but its [window](super::window) delivers them.
 
-use catga_core::{Offset, RecordedEvent};
 use catga_journal::{Filter, Page};
+use catga_vocabulary::{Offset, RecordedEvent};
 use futures_util::FutureExt;
 
 use super::outcome::StopReason;
 use super::owner::Owner;
 use super::ownership_epoch::OwnershipEpoch;
 use super::target::SubscriptionTarget;
+use crate::read_models::projections::is_outage_of_reads;
 use crate::subscribers::bridges::inbox::subscriber::dead_letter_failed_message;
 use crate::subscribers::cursors::cursor::ProcessedRange;
 use crate::subscribers::{PAGE, WINDOW};
-use crate::views::projections::is_outage_of_reads;
 
 impl OwnershipEpoch<'_> {
     /// Delivers the page of events after the cursor, or waits if there are none.

@@ -15,7 +15,7 @@
 
 use std::mem;
 
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 use parking_lot::Mutex;
 
 use crate::base::race::unless;

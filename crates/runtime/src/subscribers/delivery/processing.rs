@@ -11,8 +11,8 @@
 use std::mem;
 use std::time::Duration;
 
-use catga_core::{RecordedEvent, StreamName};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{RecordedEvent, StreamName};
 
 use super::outcome::{DeliveryOutcome, LastFailure, StopReason};
 use super::owner::Owner;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, TxReads};
+use catga_vocabulary::{CurrentCall, Fault, Offset, RecordedEvent, Source, Tx, TxReads};
 
 use super::author::DeliveryAuthor;
 use super::owner::Owner;
@@ -19,8 +19,8 @@ use crate::base::work_error::WorkError;
 use crate::command::Commands;
 use crate::command::commit::Writes;
 use crate::command::effect::{self, Draft, HandlerRun};
-use crate::command::sends::Cause;
-use crate::command::views::{Contest, Guards, Turn};
+use crate::command::jobs::Cause;
+use crate::command::read_models::{Contest, Guards, Turn};
 
 /// The result of one run of the subscriber. `Ok(None)` is a success with nothing to commit.
 pub(crate) type Handled = Result<Option<Staged>, DeliveryError>;

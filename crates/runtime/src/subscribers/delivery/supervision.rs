@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_telemetry::SpanKind;
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 
 use super::run::Rerun;
 use super::target::DeliveryError;

@@ -6,18 +6,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
+use catga_host::BoxFuture;
+use catga_vocabulary::{
     CallSite, Context, Delivery, Fault, FaultCode, Layer, RecordedEvent, Scope, Subscriber,
     SubscriberError, Tx, deliver_recorded,
 };
-use catga_host::BoxFuture;
 use futures_util::TryFutureExt;
 
 use super::methods::Method;
 use crate::base::context::NodeContext;
 use crate::base::retry_hints::RetryHints;
 use crate::base::work_error::WorkError;
-use crate::command::sends::CurrentJob;
+use crate::command::jobs::CurrentJob;
 use crate::subscribers::bridges::{BridgeMonitor, Inbox, InboxTarget, OutboxTarget};
 
 /// What a subscription delivers its events to.

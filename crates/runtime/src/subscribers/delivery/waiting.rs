@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use catga_core::{Offset, RecordedEvent};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Offset, RecordedEvent};
 
 use super::outcome::StopReason;
 use super::owner::Owner;

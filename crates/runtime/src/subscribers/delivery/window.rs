@@ -16,8 +16,8 @@ mod slot;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 
-use catga_core::{Fault, Offset};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, Offset};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::sync::oneshot::error::TryRecvError;

@@ -23,9 +23,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
-use catga_core::{Offset, payload_hash};
 use catga_host::Files;
 use catga_journal::segment::{FileKind, SegmentError, SlotFile, read_whole, write_whole};
+use catga_vocabulary::{Offset, payload_hash};
 use prost::Message;
 
 use crate::base::named_files::{NamedFiles, ReadError, WriteError, check_layout, may_be_temporary};

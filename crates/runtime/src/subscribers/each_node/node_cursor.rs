@@ -21,9 +21,9 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{Offset, RecordedEvent};
 use catga_journal::Journal;
 use catga_journal::segment::SegmentError;
+use catga_vocabulary::{Offset, RecordedEvent};
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Notify};
 

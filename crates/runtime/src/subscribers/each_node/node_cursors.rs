@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StartFrom};
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 use catga_journal::segment::SegmentError;
+use catga_vocabulary::{Fault, FaultCode, Offset, StartFrom};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -12,20 +12,20 @@
 
 use std::convert::Infallible;
 
-use catga_core::{Offset, RecordedEvent};
 use catga_journal::Filter;
+use catga_vocabulary::{Offset, RecordedEvent};
 
 use crate::base::race::{race, unless};
 use crate::base::supervisor::Work;
 use crate::base::work_error::WorkError;
 use crate::command::Commands;
+use crate::read_models::projections::is_outage_of_reads;
+use crate::read_models::provenance::ForgottenEvents;
 use crate::retry::Next;
 use crate::subscribers::cursors::cursor::{Cursor, EventPosition};
 use crate::subscribers::delivery::pause::{HELD, resting};
 use crate::subscribers::delivery::target::{DeliveryError, DeliveryOrigin};
 use crate::subscribers::{DRAINING, PAGE, Subscription};
-use crate::views::projections::is_outage_of_reads;
-use crate::views::provenance::ForgottenEvents;
 
 /// The subscriber must stop, because the node is shutting down or the journal has closed.
 struct Stopped;

@@ -12,9 +12,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, Offset};
 use catga_host::BoxFuture;
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, Offset};
 
 use super::event_names::EventNames;
 use super::handover::{removal_writes, wrong_state};

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NO_CONTEXT};
 use catga_host::Task;
+use catga_vocabulary::{Fault, FaultCode, NO_CONTEXT};
 
 use super::start_check::CheckedRelease;
 use crate::command::Commands;

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, Page, RecordWatch};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use parking_lot::Mutex;
 
 use super::former_names::interned;

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeMap;
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use prost::Message;
 
 use crate::command::commit::Writes;

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use parking_lot::Mutex;
 use prost::Message;
 

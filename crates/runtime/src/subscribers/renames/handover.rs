@@ -24,8 +24,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 
 use super::former_names::FormerNames;
 use super::inheritance::Inheritance;

@@ -9,8 +9,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use super::event_names::EventNames;
 use super::former_names::FormerNames;

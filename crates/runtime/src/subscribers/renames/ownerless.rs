@@ -10,8 +10,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Each, Fault, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Each, Fault, StreamName};
 use parking_lot::Mutex;
 
 use crate::base::supervisor::WorkKind;

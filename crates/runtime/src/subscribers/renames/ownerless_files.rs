@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::{Fault, FaultCode};
 use catga_journal::segment::SegmentError;
+use catga_vocabulary::{Fault, FaultCode};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 

@@ -15,8 +15,8 @@
 
 use std::mem;
 
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent};
 use catga_host::BoxFuture;
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent};
 
 use super::event_names::EventNames;
 use super::former_names::FormerNames;

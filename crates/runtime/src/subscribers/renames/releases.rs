@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, StreamName};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 

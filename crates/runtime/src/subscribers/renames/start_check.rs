@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{Fault, linked_events};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, linked_events};
 
 use super::awaited_events::AllEvents;
 use super::event_names::EventNames;

@@ -8,8 +8,8 @@
 //! Instead, a subscriber *takes the turn* just before it delivers events that another name takes too: it writes its
 //! record of [former names](super::former_names) again, unchanged. The name that wrote its record last *has the turn*.
 
-use catga_core::{Fault, Offset};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset};
 
 use super::event_names::EventNames;
 use super::ownerless::recorded_subscribers;

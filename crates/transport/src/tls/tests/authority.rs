@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::{Deadlines, Files, Host, Open};
 use catga_servers::Ca;
 pub(super) use catga_servers::Issued;
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::NodeName;
 
 use super::super::{Credentials, Tls, TlsError, certificate_name};
 use crate::TransportOptions;

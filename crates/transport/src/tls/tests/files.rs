@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_virtual_host::VirtualHost;
+use catga_vocabulary::NodeName;
 
 use super::super::{Credentials, certificate_name};
 use super::authority::{Authority, CLUSTER, Issued, credentials, tls, write_file, write_files};

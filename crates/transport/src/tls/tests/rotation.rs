@@ -1,7 +1,7 @@
-use catga_core::NodeName;
 use catga_host::{Host, timeout};
 use catga_virtual_host::network::{NameService, SimNetwork};
 use catga_virtual_host::{Trace, VirtualHost};
+use catga_vocabulary::NodeName;
 
 use super::super::{Credentials, Tls};
 use super::authority::{Authority, CLUSTER, tls, write_files};

@@ -118,7 +118,8 @@ impl Kiosk {
 
     async fn is_forgotten(&self, IsForgotten { order }: IsForgotten) -> Answer<bool> {
         let ticket = StreamName::of::<Ticket>(&order);
-        let saga = StreamName::new(catga_core::saga::CATEGORY, &("kiosk.book", &*key_of(order)));
+        let saga =
+            StreamName::new(catga_vocabulary::saga::CATEGORY, &("kiosk.book", &*key_of(order)));
         if self.soak.load == Load::Sagas && !self.has_lost_its_start(saga).await? {
             return Ok(false);
         }

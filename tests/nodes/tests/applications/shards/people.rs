@@ -223,7 +223,8 @@ async fn a_stored_value_finds_its_shard() {
     copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../golden/shard-people"), dir.path());
     let json = std::fs::read(dir.path().join("name.json")).expect("readable");
     let name: Name =
-        catga_core::Decryption::allow_stored_in(|| serde_json::from_slice(&json)).expect("a value");
+        catga_vocabulary::Decryption::allow_stored_in(|| serde_json::from_slice(&json))
+            .expect("a value");
     let [first, last] = start(dir.path()).await;
     assert_eq!(first.people().decrypt(&name).await, Ok(Some("ann on 3".into())));
     assert_eq!(last.send(Register(3, "ann".into())).await, Ok(name));

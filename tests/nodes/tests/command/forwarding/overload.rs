@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{FaultCode, Limits, Outcome};
-use catga_core::CallSite;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::{NAMES, TestCluster, fault};
+use catga_vocabulary::CallSite;
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 

@@ -257,7 +257,7 @@ async fn a_retry_that_the_release_cannot_read_gets_its_answer_unless_a_layer_may
     }
     node.shutdown().await;
 
-    let builder = Catga::builder().edge(catga_core::Identity).service(|_| first::Workshop);
+    let builder = Catga::builder().edge(catga_vocabulary::Identity).service(|_| first::Workshop);
     let data = DataDir::new(dir.path()).segment_bytes(4096);
     let node = builder.name("bank").data_dir(data).start().await.expect("it starts");
     for (path, body) in requests {

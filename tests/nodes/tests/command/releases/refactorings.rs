@@ -270,7 +270,7 @@ fn an_event_that_is_published_encoded_has_an_entry() {
         let start = |builder: Builder| builder.host(host.clone()).data_dir("/data").start();
         let node = start(first::builder()).await.expect("it starts");
         let (event, _) =
-            catga_core::new_event(&wallets::filled::<first::Filled>(1)).expect("encoded");
+            catga_vocabulary::new_event(&wallets::filled::<first::Filled>(1)).expect("encoded");
         node.publish_encoded(event).await.expect("recorded");
         node.shutdown().await;
         start(renamed_field::builder()).await.map(drop).expect_err("refused");

@@ -6,9 +6,9 @@ use std::time::Duration;
 use catga::applications::{Export, Import, MemoryCalls};
 use catga::prelude::*;
 use catga::{Builder, DataDir, MessagePack};
-use catga_core::{EncodedRejection, read_back};
 use catga_testkit::run;
 use catga_tests::{TestCluster, copy_dir, leader};
+use catga_vocabulary::{EncodedRejection, read_back};
 
 const LOAN: Uuid = Uuid::from_u128(7);
 

@@ -2,10 +2,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use catga_core::derive_uuid;
 use catga_testkit::Wait;
 use catga_tests::copy_dir;
 use catga_tests::shop::Ordered;
+use catga_vocabulary::derive_uuid;
 use parking_lot::Mutex;
 
 use super::*;

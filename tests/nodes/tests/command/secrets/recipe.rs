@@ -137,7 +137,7 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
 
 /// A password and its fast hashes, as bytes and as text.
 fn traces_of(password: &str) -> Vec<Vec<u8>> {
-    let short = catga_core::payload_hash(password.as_bytes());
+    let short = catga_vocabulary::payload_hash(password.as_bytes());
     vec![
         password.into(),
         sha256(password).into(),

@@ -1,9 +1,9 @@
 //! The hashes of secret fields, and the keys that another release has recorded.
 
 use catga::MessagePack;
-use catga_core::{encoded, payload_hash};
 use catga_engine::Lookup;
 use catga_runtime::Trails;
+use catga_vocabulary::{encoded, payload_hash};
 
 use super::*;
 

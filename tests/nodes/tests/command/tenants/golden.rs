@@ -159,7 +159,7 @@ fn a_guest_gets_the_former_answer_of_a_guest_and_a_principal_does_not() {
         let draw = async |principal: Option<&str>| {
             let mut client = Context::default();
             client.principal = principal.map(Into::into);
-            client.key_owner = Some(catga_core::key_owners::OF_CLIENT.into());
+            client.key_owner = Some(catga_vocabulary::key_owners::OF_CLIENT.into());
             node.send(Draw {}).context(client).key("plain").await
         };
         assert_eq!(draw(None).await, node.send(Draw {}).key("plain").await);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use catga::{Limits, NodeHandle};
-use catga_core::key_owners::{GUEST, OF_CLIENT};
+use catga_vocabulary::key_owners::{GUEST, OF_CLIENT};
 
 use super::*;
 
@@ -142,8 +142,9 @@ fn a_key_that_is_set_within_a_request_belongs_to_its_caller() {
     run(1, async |host| {
         let node = start(&host, billing()).await;
         let draw = async || node.send(Draw {}).key("k").await;
-        let of =
-            |caller: &Context| CurrentCall::of_request(caller, catga_core::key_owners::OF_REQUEST);
+        let of = |caller: &Context| {
+            CurrentCall::of_request(caller, catga_vocabulary::key_owners::OF_REQUEST)
+        };
         let ann = of(&user("ann", "north")).scope(draw()).await.expect("drawn");
         assert_eq!(of(&user("ann", "north")).scope(draw()).await, Ok(ann));
         for other in [user("bob", "north"), user("ann", "south")] {

@@ -39,7 +39,7 @@ fn paths_in(host: &VirtualHost, dir: &str) -> Vec<PathBuf> {
 /// The name of each file in `dir`, and a hash of its bytes.
 fn hashes_in(host: &VirtualHost, dir: &str) -> Vec<(PathBuf, u64)> {
     let hashed = |path: PathBuf| {
-        let hash = catga_core::payload_hash(&host.disk().contents(&path).expect("a file"));
+        let hash = catga_vocabulary::payload_hash(&host.disk().contents(&path).expect("a file"));
         (path, hash)
     };
     paths_in(host, dir).into_iter().map(hashed).collect()

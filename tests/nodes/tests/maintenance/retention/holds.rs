@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use catga_core::{
-    Cancelled, Offset, RowSet, Statement, TableBackend, TableError, TableFuture, TablePlace,
-    TableQuery, TableStore,
-};
 use catga_tests::office::*;
 use catga_tests::purses::Op::*;
 use catga_tests::purses::*;
+use catga_vocabulary::{
+    Cancelled, Offset, RowSet, Statement, TableBackend, TableError, TableFuture, TablePlace,
+    TableQuery, TableStore,
+};
 
 thread_local! {
     static SYNC_FAILS: Cell<bool> = const { Cell::new(false) };

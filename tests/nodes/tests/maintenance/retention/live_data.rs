@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use catga::prelude::*;
 use catga::{Builder, DataDir, Limits};
-use catga_core::Offset;
 use catga_fuzz::by_tier;
 use catga_journal::EffectSearch;
 use catga_runtime::Trails;
 use catga_testkit::{VirtualHost, run};
 use catga_tests::office::{HOUR, MINUTE, SECOND};
 use catga_tests::purses::{compacting_often, has_compacted_segment};
+use catga_vocabulary::Offset;
 use futures_util::future::join_all;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -108,7 +108,7 @@ async fn start(host: &Arc<VirtualHost>, builder: Builder, segment_bytes: u64) ->
 }
 
 async fn place(node: &Node, order: u64) {
-    let random = catga_core::payload_hash(&order.to_le_bytes());
+    let random = catga_vocabulary::payload_hash(&order.to_le_bytes());
     let (pieces, cents) = (1 + random as u32 % 11, (random >> 48) as u32);
     let item = Item { sku: format!("sku-{}", random % 4000), pieces, cents };
     let placed = node.send(PlaceOrder { order, card: format!("{random:x}"), item }).await;

@@ -8,12 +8,12 @@ use catga::backend::Backend;
 use catga::status::MemberState;
 use catga::tools::{Which, restore_on};
 use catga::{Builder, FaultCode, NodeName, RootKeys};
-use catga_core::derive_uuid;
 use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION as OLDEST_WRITTEN;
 use catga_host::{Host, Open};
 use catga_testkit::{VirtualHost, Wait};
 use catga_tests::fault;
 use catga_tests::shop::{CreateOrder, OrderCreated};
+use catga_vocabulary::derive_uuid;
 use parking_lot::Mutex;
 
 use super::*;

@@ -153,7 +153,7 @@ async fn write_backups(test: &VirtualHost, dir: &Path) {
         let host: Arc<dyn Host> = cluster.host(number).clone();
         let whole = backups.whole(&host.files(), Which::Latest).expect("a backup");
         let node = NodeName::new(name(number));
-        catga_cluster::restore(&host, &whole, Path::new("/data"), &node).await.expect("restored");
+        catga_raft::restore(&host, &whole, Path::new("/data"), &node).await.expect("restored");
     }
     single(&cluster, STARTED_COPY, planner()).await.expect("it starts").shutdown().await;
     run_original(2).await;

@@ -125,7 +125,7 @@ mod unversioned {
     }
 
     impl catga::Request for Pay {
-        type Kind = catga_core::CommandKind;
+        type Kind = catga_vocabulary::CommandKind;
         type Reply = u64;
         type Error = Refused;
     }

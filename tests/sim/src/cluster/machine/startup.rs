@@ -8,9 +8,9 @@ use catga::admin::Backups;
 use catga::backend::{Backend, Parts};
 use catga::prelude::*;
 use catga::{Builder, Cluster, DataDir, Limits, StartFault};
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_journal::Role;
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::{DATA, Machine, Process, name};

@@ -1,6 +1,6 @@
 //! Ends the faults before the final checks of a run.
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::{LATENCY, Nemesis, Step};
 use crate::cluster::NODES;

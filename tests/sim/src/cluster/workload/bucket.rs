@@ -9,9 +9,9 @@ use std::time::Duration;
 use catga::admin::{Backup, Backups};
 use catga::tools::Which;
 use catga::{Builder, Timestamp};
-use catga_core::NodeName;
 use catga_host::{Files, Host};
 use catga_journal::{DirectoryObjects, Objects};
+use catga_vocabulary::NodeName;
 use fastrand::Rng;
 
 pub(super) use self::objects::BucketFault;
@@ -94,7 +94,7 @@ impl Bucket {
         name: String,
     ) -> Result<(), Box<dyn Error>> {
         let whole = self.backups.whole(&host.files(), which)?;
-        catga_cluster::restore(host, &whole, RESTORED.as_ref(), &NodeName::new(name)).await?;
+        catga_raft::restore(host, &whole, RESTORED.as_ref(), &NodeName::new(name)).await?;
         Ok(())
     }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use catga::Servers;
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_tape::simulated::Server;
+use catga_vocabulary::NodeName;
 use parking_lot::Mutex;
 
 use super::bucket::Bucket;

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use catga::Timestamp;
-use catga_core::NodeName;
 use catga_host::Host;
 use catga_tape::Ends;
 use catga_tape::simulated::Faults;
+use catga_vocabulary::NodeName;
 use fastrand::Rng;
 
 use super::bucket::BucketFault;

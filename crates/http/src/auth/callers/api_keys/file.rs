@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 use serde::Deserialize;
 
 use super::KEY_START;

@@ -1,6 +1,6 @@
 //! Validates the claims of a token (RFC 7519, 4.1), and builds a caller from them.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 use serde_json::Value;
 
 use super::issuers::Issuers;

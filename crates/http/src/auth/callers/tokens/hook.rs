@@ -1,7 +1,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use catga_core::CatchPanic;
+use catga_vocabulary::CatchPanic;
 use serde_json::Value;
 
 use super::jwt::Claims;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use catga_core::Timestamp;
 use catga_host::{Host, Task, timeout};
+use catga_vocabulary::Timestamp;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::{Fault, NodeName, Timestamp};
+use catga_vocabulary::{Fault, NodeName, Timestamp};
 
 use super::catalog::Catalog;
 use super::manifest::BackupManifest;

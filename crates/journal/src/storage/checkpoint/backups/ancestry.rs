@@ -1,6 +1,6 @@
 //! The restores that have led to a journal, by which its backups and erasures are told from those of other services.
 
-use catga_core::{Fault, FaultCode, StreamName};
+use catga_vocabulary::{Fault, FaultCode, StreamName};
 use prost::Message;
 
 use super::RestorePoint;

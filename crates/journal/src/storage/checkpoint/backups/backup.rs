@@ -1,7 +1,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use catga_core::{NodeName, Position, Timestamp};
+use catga_vocabulary::{NodeName, Position, Timestamp};
 
 /// One backup, as its manifest describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]

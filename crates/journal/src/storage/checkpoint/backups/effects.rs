@@ -3,8 +3,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::{Offset, Position};
 use catga_host::Files;
+use catga_vocabulary::{Offset, Position};
 use sha2::{Digest, Sha256};
 
 use super::manifest::BackupManifest;

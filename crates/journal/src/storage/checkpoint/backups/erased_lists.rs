@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga_core::Offset;
 use catga_host::Files;
+use catga_vocabulary::Offset;
 use sha2::{Digest, Sha256};
 
 use super::erased_people::{ERASED_PEOPLE, is_of_node};

@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_core::{Offset, ReadLevel, payload_hash, person_record};
 use catga_host::Files;
+use catga_vocabulary::{Offset, ReadLevel, payload_hash, person_record};
 use prost::Message;
 
 use crate::storage::segment::{

@@ -1,6 +1,6 @@
 use std::path::PathBuf;
 
-use catga_core::{Fault, Timestamp};
+use catga_vocabulary::{Fault, Timestamp};
 
 use super::{Backup, Which};
 use crate::FileReport;

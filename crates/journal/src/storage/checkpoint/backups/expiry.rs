@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::catalog::{Catalog, Entry};
 use super::cleanup::DAY_MS;

@@ -1,5 +1,5 @@
-use catga_core::{NodeName, Timestamp};
 use catga_fuzz::{Choices, allocated};
+use catga_vocabulary::{NodeName, Timestamp};
 
 use super::ErasedPeople;
 use super::erased_people::Origin;

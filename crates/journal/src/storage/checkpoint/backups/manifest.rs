@@ -2,7 +2,7 @@
 //! single frame.
 
 use bytes::Bytes;
-use catga_core::{NodeName, Position, Timestamp};
+use catga_vocabulary::{NodeName, Position, Timestamp};
 use prost::Message;
 
 use super::Backup;

@@ -235,7 +235,7 @@ impl BackupStore {
                 let oldest_ms = catalog.newest_first().map(|it| it.at_ms).min();
                 let found = catalog.find(0, &|it| it.at_ms < time.as_millis())?;
                 if let (None, Some(oldest_ms)) = (found, oldest_ms) {
-                    let oldest = catga_core::Timestamp::from_millis(oldest_ms);
+                    let oldest = catga_vocabulary::Timestamp::from_millis(oldest_ms);
                     return Err(BackupError::NoBackupBefore {
                         dir: self.dir.clone(),
                         time,

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use catga_core::{Offset, Timestamp};
 use catga_host::Files;
+use catga_vocabulary::{Offset, Timestamp};
 use prost::Message;
 
 use super::catalog::Catalog;

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 use prost::Message;
 
 use super::BackupError;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
+use catga_vocabulary::{Fault, FaultCode};
 use fastcdc::v2020::FastCDC;
 
 use super::BackupError;

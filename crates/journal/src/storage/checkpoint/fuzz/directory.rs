@@ -1,10 +1,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use catga_core::SessionId;
 use catga_fuzz::{Choices, allocated, write_checksums};
 use catga_host::{Disk, Files, Open};
 use catga_virtual_host::disk::SimDisk;
+use catga_vocabulary::SessionId;
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
@@ -122,7 +122,7 @@ fn journal_directory_returns_written_effects_or_an_error() {
         let opened = runtime.block_on(checkpoints.open());
         if let Ok(Some((checkpoint, durable))) = opened {
             assert!(fixes_checksums || checkpoint.incarnation == INCARNATION);
-            for record in durable.archive.records_after(catga_core::Offset::ZERO) {
+            for record in durable.archive.records_after(catga_vocabulary::Offset::ZERO) {
                 let Ok((offset, _)) = record else { break };
                 let _ = durable.outcome(offset);
             }

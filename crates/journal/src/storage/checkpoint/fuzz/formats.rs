@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use catga_core::{Offset, SessionId, payload_hash};
 use catga_fuzz::{Choices, allocated};
+use catga_vocabulary::{Offset, SessionId, payload_hash};
 
 use super::super::format::Checkpoint;
 use super::super::manifest::{EngineFingerprint, Manifest};

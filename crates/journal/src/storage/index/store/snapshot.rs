@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::layer::{Bounds, Layer};
 use super::scan::{Direction, RangeScan};

@@ -9,9 +9,9 @@
 //! type, the start is refused, unless the import has the type in `events_from_now`. The leader repeats the check
 //! before it adds the type, since a former release may have passed the first such event in the meantime.
 
-use catga_core::{Fault, FaultCode};
 use catga_journal::Journal;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Copier;
 use crate::StartFault;

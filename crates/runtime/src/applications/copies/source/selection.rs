@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use catga_core::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName};
 use catga_journal::{ErasedPeople, Filter};
+use catga_vocabulary::{Boundary, Fault, FaultCode, MessageId, Offset, RecordedEvent, StreamName};
 use prost::Message;
 
 use super::{POLL_TIME, Source, place_at};
@@ -18,8 +18,8 @@ use crate::applications::copies::page::{
 };
 use crate::base::context::NodeContext;
 use crate::base::race::unless;
+use crate::command::jobs::PassedCause;
 use crate::command::people::keys::person_of;
-use crate::command::sends::PassedCause;
 use crate::command::stored::StoredContext;
 use crate::scheduler::Scheduler;
 

@@ -11,8 +11,8 @@
 //! | [`people`]      | the key or the erasure of a person                     | other shards of this program |
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode};
 use catga_journal::Survives;
+use catga_vocabulary::{Fault, FaultCode};
 
 use super::Audience;
 use crate::applications::copies::page;

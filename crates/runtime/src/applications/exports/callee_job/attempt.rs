@@ -9,10 +9,10 @@
 use std::pin::pin;
 
 use bytes::Bytes;
-use catga_core::{EncodedRejection, Fault, FaultCode, Outcome};
 use catga_engine::RecordedAnswer;
 use catga_host::timeout;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{EncodedRejection, Fault, FaultCode, Outcome};
 
 use super::CalleeJob;
 use super::recorded::answer_not_visible;

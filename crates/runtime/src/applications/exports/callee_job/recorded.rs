@@ -7,14 +7,14 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
 use catga_engine::{Lookup, RecordedAnswer};
+use catga_vocabulary::{Fault, FaultCode, MessageId, NO_CONTEXT, Offset, Outcome};
 
 use super::{CalleeJob, KEY_RETENTION};
 use crate::applications::exports::exported::for_caller;
 use crate::calls::answer::{CallAnswer, Said};
 use crate::command::admission::job_keys::{JobMark, OWNER, job_key};
-use crate::command::sends::GotEvents;
+use crate::command::jobs::GotEvents;
 use crate::sagas::JoinedSaga;
 
 /// What the journal has under one key of a job.

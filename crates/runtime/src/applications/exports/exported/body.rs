@@ -5,9 +5,9 @@
 //! version.
 
 use bytes::Bytes;
-use catga_core::secret_fields::with_passwords;
-use catga_core::{Decryption, Fault, FaultCode, Format, Request, encoded, read_back};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::secret_fields::with_passwords;
+use catga_vocabulary::{Decryption, Fault, FaultCode, Format, Request, encoded, read_back};
 use serde_json::Value;
 
 use crate::base::typed_json;

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use catga_core::{Fault, Offset, StreamName};
+use catga_vocabulary::{Fault, Offset, StreamName};
 use prost::Message;
 
 use super::{

@@ -12,8 +12,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catga_core::{Fault, Position, payload_hash};
 use catga_journal::{Journal, Survives};
+use catga_vocabulary::{Fault, Position, payload_hash};
 
 use super::{
     JOBS_MAX, Loss, LostBy, last_seen, own_shard, position, query, start_of_search, too_many,
@@ -22,8 +22,8 @@ use crate::applications::imports::resume::Lost;
 use crate::calls::receipt::{Direction, FoundReceipt, IN_MEMORY, ReceiptScan};
 use crate::calls::{Calls, Link};
 use crate::command::lineage::Lineage;
+use crate::jobs::stored::StoredSend;
 use crate::sagas::has_called;
-use crate::sends::stored::StoredSend;
 
 /// A send that is repeated later than this runs again, since the callee has forgotten its key.
 const REPEATED_WITHIN: Duration = Duration::from_hours(9 * 24);

@@ -3,7 +3,7 @@
 //! A caller learns only about its own jobs. Only another shard may ask for [`Topic::List`].
 
 use bytes::Bytes;
-use catga_core::{Fault, NO_CONTEXT, Position};
+use catga_vocabulary::{Fault, NO_CONTEXT, Position};
 use prost::{Enumeration, Message};
 use serde::{Deserialize, Serialize};
 

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use catga_core::{Failure, Fault, FaultCode, Offset, Staged, StreamName, Tx};
 use catga_engine::RecordedAnswer;
+use catga_vocabulary::{Failure, Fault, FaultCode, Offset, Staged, StreamName, Tx};
 
 use super::{CommandAttempt, Unanswered};
 use crate::command::admission::job_keys::is_job;
@@ -15,10 +15,10 @@ use crate::command::durable::conflict::{Conflict, Subject};
 use crate::command::durable::faults::unreadable_answer;
 use crate::command::durable::typed_call::UntypedAnswer;
 use crate::command::effect::Author;
-use crate::command::sends::ids::{OF_MESSAGE, check_unused};
-use crate::command::sends::names::Replaced;
-use crate::command::sends::{Cause, CurrentJob, SendOrigin, cause_of_call};
-use crate::command::views::Guards;
+use crate::command::jobs::ids::{OF_MESSAGE, check_unused};
+use crate::command::jobs::names::Replaced;
+use crate::command::jobs::{Cause, CurrentJob, SendOrigin, cause_of_call};
+use crate::command::read_models::Guards;
 
 /// An attempt from the return of its handler to the proposal of its effect.
 pub(super) struct CommandAuthor<'t, 'r, 'a> {

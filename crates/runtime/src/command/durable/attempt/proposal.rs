@@ -4,17 +4,17 @@
 use std::mem::take;
 use std::sync::Arc;
 
-use catga_core::saga::StepResult;
-use catga_core::{Context, EncodedRejection, Failure, Fault};
 use catga_engine::{Effect, RecordedAnswer};
 use catga_journal::RecordedOutcome;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Context, EncodedRejection, Failure, Fault};
 
 use super::author::{CommandAuthor, Unproposed};
 use crate::command::admission::job_keys::is_job;
 use crate::command::commit::{JoinedJob, Proposal, Writes, add_receipt};
 use crate::command::durable::run::Run;
 use crate::command::effect::Draft;
-use crate::command::sends::PassedCause;
+use crate::command::jobs::PassedCause;
 use crate::command::streams::queues::EffectDecision;
 
 /// An effect that waits for its verdict.

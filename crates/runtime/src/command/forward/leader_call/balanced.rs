@@ -9,9 +9,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, FaultCode, NodeName, Outcome};
 use catga_engine::Verdict;
 use catga_journal::Committed;
+use catga_vocabulary::{Fault, FaultCode, NodeName, Outcome};
 use futures_util::future::Either;
 
 use super::{Leader, LeaderCall, Resolution};

@@ -7,8 +7,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Fault, NodeName, Outcome};
 use catga_journal::Leadership;
+use catga_vocabulary::{Fault, NodeName, Outcome};
 use futures_util::future::Either;
 
 use super::{ForwardContext, Leader, LeaderCall, Resolution};

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, NodeName, Offset};
 use catga_journal::{Leadership, Role};
+use catga_vocabulary::{Fault, FaultCode, NodeName, Offset};
 
 use super::{Leader, LeaderCall, Resolution};
 use crate::base::context::leadership_changed;

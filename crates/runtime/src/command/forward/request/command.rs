@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Context, HashKey, MessageId, ReceiptRecord, StreamName, Timestamp};
+use catga_vocabulary::{Context, HashKey, MessageId, ReceiptRecord, StreamName, Timestamp};
 
 use crate::command::admission::{PayloadHashes, key_retention_ms};
 use crate::command::forward::wire::{self, Body, Placement, encode};
 use crate::command::ids::session::{KEPT_MAX, SessionAcks};
-use crate::command::sends::Cause;
+use crate::command::jobs::Cause;
 
 /// A command that a peer has sent to this node.
 #[derive(Clone, Debug, PartialEq)]

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga_core::{Condition, StreamName};
 use catga_engine::{Directive, Effect, Entry};
+use catga_vocabulary::{Condition, StreamName};
 
 use super::{ReadRequestError, malformed};
 use crate::command::forward::wire::{Body, encode};

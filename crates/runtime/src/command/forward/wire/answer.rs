@@ -47,7 +47,7 @@ pub(crate) struct AnswerVersion {
     pub(crate) caller: u32,
 }
 
-/// A [`Fault`](catga_core::Fault).
+/// A [`Fault`](catga_vocabulary::Fault).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Failed {
     /// The name of the fault's code.

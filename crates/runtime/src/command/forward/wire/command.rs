@@ -4,8 +4,8 @@ use bytes::Bytes;
 use prost::{Enumeration, Message};
 
 use crate::command::admission::PayloadHashes;
+use crate::command::jobs::Cause;
 use crate::command::secrets::EncodedKey;
-use crate::command::sends::Cause;
 
 /// A command with its context. The receiver converts it to a
 /// [`ForwardedCommand`](crate::command::forward::ForwardedCommand).
@@ -89,7 +89,7 @@ pub(crate) struct Command {
     pub(crate) occurrence_ms: u64,
 }
 
-/// A [`ReceiptRecord`](catga_core::ReceiptRecord).
+/// A [`ReceiptRecord`](catga_vocabulary::ReceiptRecord).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReceiptRecord {
     #[prost(string, tag = "1")]
@@ -112,7 +112,7 @@ pub(crate) enum Placement {
     Queue = 2,
 }
 
-/// A [`MessageId`](catga_core::MessageId).
+/// A [`MessageId`](catga_vocabulary::MessageId).
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Id {
     #[prost(uint64, tag = "1")]
@@ -121,7 +121,7 @@ pub(crate) struct Id {
     pub(crate) sequence: u64,
 }
 
-/// A [`TraceContext`](catga_core::TraceContext). Protobuf has no 128-bit integer, so the trace id is split in two.
+/// A [`TraceContext`](catga_vocabulary::TraceContext). Protobuf has no 128-bit integer, so the trace id is split in two.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Trace {
     #[prost(fixed64, tag = "1")]
@@ -134,7 +134,7 @@ pub(crate) struct Trace {
     pub(crate) flags: u32,
 }
 
-/// A [`Position`](catga_core::Position) in the journal.
+/// A [`Position`](catga_vocabulary::Position) in the journal.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Position {
     #[prost(fixed64, tag = "1")]

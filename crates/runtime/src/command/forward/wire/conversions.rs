@@ -1,7 +1,7 @@
 //! Converts ids, traces, positions and other small values to their protobuf messages, and back.
 
-use catga_core::{FieldFault, MessageId, Offset, Position, SessionId, TraceContext};
 use catga_journal::AnswerVersion;
+use catga_vocabulary::{FieldFault, MessageId, Offset, Position, SessionId, TraceContext};
 
 use crate::command::forward::wire;
 

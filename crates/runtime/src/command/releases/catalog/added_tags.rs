@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     Condition, EventMeta, EventShape, Fault, NewEvent, Position, RecordedEvent, Tag, Timestamp,
 };
 

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{Fault, NO_CONTEXT, Offset};
 use catga_engine::RecordWrite;
 use catga_host::Task;
 use catga_journal::Filter;
+use catga_vocabulary::{Fault, NO_CONTEXT, Offset};
 
 use super::JournalCatalog;
 use super::added_tags::tag_name;

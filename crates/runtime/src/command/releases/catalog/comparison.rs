@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use catga_core::{DifferenceKind, EventShape, Fault, FaultCode, Schema, Shape, next_past};
+use catga_vocabulary::{DifferenceKind, EventShape, Fault, FaultCode, Schema, Shape, next_past};
 
 use super::declarations::{AnswerTypes, Declarations};
 use super::differences::{Reader, refusals_of};

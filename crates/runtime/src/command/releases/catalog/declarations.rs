@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
-use catga_core::{
+use catga_vocabulary::{
     Aggregate, DomainError, Event, EventShape, EventVisitor, Format, LinkedAggregate,
     RejectionKind, Request, Schema, StreamEvent, StreamPlace, linked_aggregates, linked_events,
     payload_hash,

@@ -1,6 +1,6 @@
 //! Words the differences between a stored shape and a type as refusals, each with the line that mends it.
 
-use catga_core::{Difference, DifferenceKind};
+use catga_vocabulary::{Difference, DifferenceKind};
 
 use super::Refusal;
 use super::stored::{EntryKind, StoredEntry};

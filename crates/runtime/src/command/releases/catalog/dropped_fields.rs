@@ -4,7 +4,7 @@
 //! `currency` and the release has `unit` instead, that looks like a rename. It is none if some release has dropped
 //! `currency` without adding a field, before or after `unit` came.
 
-use catga_core::{Difference, DifferenceKind, Schema};
+use catga_vocabulary::{Difference, DifferenceKind, Schema};
 
 use super::stored::{StoredCatalog, StoredEntry};
 

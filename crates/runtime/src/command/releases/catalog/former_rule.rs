@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use catga_core::{EventShape, Fault, Offset, RecordedEvent, key_text};
 use catga_journal::Filter;
+use catga_vocabulary::{EventShape, Fault, Offset, RecordedEvent, key_text};
 
 use super::comparison::skipped_past;
 use super::{JournalCatalog, Refusal};

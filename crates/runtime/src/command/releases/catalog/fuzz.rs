@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use catga_core::{Offset, StreamName};
 use catga_engine::RecordHead;
+use catga_vocabulary::{Offset, StreamName};
 
 use super::stored::KnownRecords;
 use super::{Declared, StoredCatalog};

@@ -8,7 +8,7 @@ use std::any::TypeId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use catga_core::{EventShape, Fault, FaultCode, Offset, StreamName};
+use catga_vocabulary::{EventShape, Fault, FaultCode, Offset, StreamName};
 
 use super::comparison::{changed_key, has_name};
 use super::used_types::have_like_streams;

@@ -6,11 +6,11 @@
 
 use std::sync::atomic::Ordering;
 
-use catga_core::{
-    Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent,
-};
 use catga_journal::RecordedOutcome;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{
+    Difference, DifferenceKind, EventShape, Fault, FaultCode, Offset, Outcome, RecordedEvent,
+};
 use futures_util::FutureExt;
 
 use super::comparison::has_name;

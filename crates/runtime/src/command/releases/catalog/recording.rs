@@ -7,13 +7,13 @@
 use std::any::TypeId;
 use std::sync::atomic::Ordering;
 
-use catga_core::saga::StepResult;
-use catga_core::{
+use catga_engine::{Effect, RecordWrite};
+use catga_journal::AnswerVersion;
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{
     EventMeta, EventShape, Fault, NewEvent, Position, RecordedEvent, StreamName, Timestamp,
     payload_hash,
 };
-use catga_engine::{Effect, RecordWrite};
-use catga_journal::AnswerVersion;
 use futures_util::FutureExt;
 
 use super::seen::{hash_of_static, hash_of_type};

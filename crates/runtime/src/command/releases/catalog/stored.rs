@@ -10,9 +10,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use catga_core::{EventShape, Fault, KeyKind, Offset, Schema, Shape, StreamName, payload_hash};
 use catga_engine::{RecordHead, RecordWrite};
 use catga_journal::Journal;
+use catga_vocabulary::{
+    EventShape, Fault, KeyKind, Offset, Schema, Shape, StreamName, payload_hash,
+};
 use serde::{Deserialize, Serialize};
 
 use super::InboxVersion;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{DifferenceKind, Fault, RecordedEvent, UnreadFields};
+use catga_vocabulary::{DifferenceKind, Fault, RecordedEvent, UnreadFields};
 
 use super::JournalCatalog;
 use super::reading::misread_by;

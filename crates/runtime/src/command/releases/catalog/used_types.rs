@@ -4,7 +4,7 @@
 //! `order.paid`, the readers of each would get both. If two aggregates were called `order`, their equal keys would
 //! share a stream.
 
-use catga_core::{EventShape, linked_aggregates};
+use catga_vocabulary::{EventShape, linked_aggregates};
 
 use super::Refusal;
 use crate::base::message_type::without_path;

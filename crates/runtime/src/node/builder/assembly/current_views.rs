@@ -4,12 +4,12 @@ use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Dispatch, Envelope, Failure, Request, Slot};
+use catga_vocabulary::{Answer, Dispatch, Envelope, Failure, Request, Slot};
 
 use crate::base::late::Late;
 use crate::base::reads::Reads;
 use crate::command::Running;
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 
 /// Starts `handler` once the `views` of its service are current.
 pub(super) struct WithCurrentViews<M> {

@@ -12,7 +12,7 @@
 use std::any::TypeId;
 use std::sync::Arc;
 
-use catga_core::{
+use catga_vocabulary::{
     AlikeVariants, Durable, Format, Handle, Journalled, Layer, Message, Plain, PlainDispatch,
     Registrar, Request, Service, Stack, Subscriber,
 };
@@ -26,7 +26,7 @@ use crate::applications::shards::passed_job::UnlessPassedJob;
 use crate::command::durable::{
     CommandPath, CommandVersions, DurableDispatch, LayeredService, UntypedDispatch,
 };
-use crate::command::views::Views;
+use crate::command::read_models::Views;
 use crate::sagas::SagaDispatch;
 use crate::sagas::operators::outlines::SagaOutline;
 

@@ -8,7 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{self, Poll};
 
-use catga_core::{Answer, Dispatch, DomainError, Envelope, Kind, Request, Slot};
+use catga_vocabulary::{Answer, Dispatch, DomainError, Envelope, Kind, Request, Slot};
 
 use crate::applications::is_command;
 use crate::base::telemetry::{CommandResult, PlainCall, Profiler};

@@ -5,10 +5,10 @@
 //! get the payment. The two journals have no common offsets, so [`RemoteCause::judge`] decides mainly by the wall
 //! clock.
 
-use catga_core::{Fault, Offset};
+use catga_vocabulary::{Fault, Offset};
 
 use crate::base::race::yield_now;
-use crate::command::sends::{EarlierEvent, RemoteCause};
+use crate::command::jobs::{EarlierEvent, RemoteCause};
 use crate::sagas::machine::event_wait::{EventWait, NextEvent};
 use crate::sagas::records::event::{EventCursor, MissedEvents};
 

@@ -8,13 +8,13 @@
 //! - A *receipt*, in the journal, says that a saga has received an event.
 //! - A *claim*, in memory, says which family was offered an event first.
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use super::before_start::OF_OTHER_APPLICATION;
 use super::postponed::POSTPONED;
 use super::result_search::TakenByOther;
 use crate::command::admission::former_keys;
-use crate::command::sends::{Chain, RemoteCause};
+use crate::command::jobs::{Chain, RemoteCause};
 use crate::sagas::machine::event_wait::{EventWait, NextEvent};
 use crate::sagas::records::event::{EventCursor, MissedEvents};
 use crate::sagas::records::record::Blocker;

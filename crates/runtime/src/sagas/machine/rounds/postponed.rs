@@ -5,7 +5,7 @@
 //! saga must not get the earlier ones. A reminder that each partial payment postpones must, and to the runtime the two
 //! programs look the same.
 
-use catga_core::{Fault, Offset, RecordedEvent};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use crate::sagas::machine::event_wait::EventWait;
 use crate::sagas::records::event::{EventCursor, MissedEvents};

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use crate::sagas::records::event::EventCursor;
 

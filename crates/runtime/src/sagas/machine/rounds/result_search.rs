@@ -5,13 +5,13 @@
 //! trace of what a saga has received. The search is bounded, and retention may have forgotten those events. So the
 //! answer can be "unknown".
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::{Filter, Journal, KeptFrom};
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 use parking_lot::Mutex;
 
 use super::result_index::ResultIndex;
 use crate::base::race::yield_now;
-use crate::command::sends::Chain;
+use crate::command::jobs::Chain;
 use crate::command::stored::decode;
 use crate::sagas::machine::event_wait::EventWait;
 use crate::sagas::records::event::{ANSWERED, COMPLETED, SagaChange, SagaEvent};

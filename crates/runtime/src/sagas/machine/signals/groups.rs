@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use catga_core::Timestamp;
-use catga_core::saga::{RequestId, StepResult};
+use catga_vocabulary::Timestamp;
+use catga_vocabulary::saga::{RequestId, StepResult};
 
 use super::reading::Signal;
 use super::{Signals, matcher_of};

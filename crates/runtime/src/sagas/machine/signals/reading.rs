@@ -9,8 +9,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, Offset, payload_hash};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, payload_hash};
 
 use super::groups::{count_before_rival, group_of};
 use super::renewal::renew_waits;

@@ -4,7 +4,7 @@
 //! wrote the record, this node wakes the saga for every event of the stream. *Renewing* the record, which means
 //! rewriting it with this build's names, stops those needless wake-ups.
 
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use super::matcher_of;
 use crate::command::stored::{encode, read};

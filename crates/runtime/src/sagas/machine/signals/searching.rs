@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use catga_core::saga::{EventMatcher, StepResult};
-use catga_core::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
+use catga_vocabulary::saga::{EventMatcher, StepResult};
+use catga_vocabulary::{Fault, FaultCode, Offset, RecordedEvent, StreamName};
 
 use super::Signals;
 use super::reading::Signal;

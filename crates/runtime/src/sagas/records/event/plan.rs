@@ -4,8 +4,8 @@
 //! asks for it again. The plan also holds the step's compensation, so that a node can run it without the function.
 
 use bytes::Bytes;
-use catga_core::payload_hash;
-use catga_core::saga::StepRequest;
+use catga_vocabulary::payload_hash;
+use catga_vocabulary::saga::StepRequest;
 use prost::{Enumeration, Message};
 
 use crate::command::payload_order::PayloadOrder;

@@ -6,7 +6,7 @@
 //! The effect has the condition that the saga's record is unchanged. So if two nodes run the same saga, only one effect
 //! counts.
 
-use catga_core::{Fault, Offset};
+use catga_vocabulary::{Fault, Offset};
 
 use super::Instance;
 use crate::command::commit::{Writes, changed_meanwhile};

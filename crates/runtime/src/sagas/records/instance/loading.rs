@@ -3,8 +3,8 @@
 //! These reads are not atomic. But the record holds the stream versions at which the run begins and currently ends, and
 //! later events are ignored. So the loaded run is the one at the time of the first read.
 
-use catga_core::{Fault, Offset, RecordedEvent};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, RecordedEvent};
 
 use super::Instance;
 use crate::command::stored::{StoredCommand, read, unreadable};

@@ -7,13 +7,13 @@
 //! If this application is the one that was restored, [`has_called`] tells whether a saga still knows a step that
 //! `billing` has run.
 
-use catga_core::{Fault, Offset, Position, Timestamp, payload_hash};
 use catga_journal::{Filter, Journal};
+use catga_vocabulary::{Fault, Offset, Position, Timestamp, payload_hash};
 use serde::Serialize;
 
 use crate::base::race::yield_now;
 use crate::calls::receipt::Receipt;
-use crate::command::sends::ids::SagaParts;
+use crate::command::jobs::ids::SagaParts;
 use crate::sagas::records::event::{SETTLED, SagaChange, SagaEvent};
 use crate::sagas::records::instance::Instance;
 use crate::sagas::{PREFIX, SagaId};

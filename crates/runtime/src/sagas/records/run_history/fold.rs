@@ -4,8 +4,8 @@
 //! the same history. The functions here return `None` for an event that does not fit, such as the result of a step that
 //! was never planned.
 
-use catga_core::{Timestamp, payload_hash};
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{Timestamp, payload_hash};
 use prost::Message;
 
 use super::recorded_step::Completion;

@@ -11,7 +11,7 @@
 //! A `saga.compensate`, `saga.keep` or `saga.deadline` has no result, and is never open. The
 //! [compensation](super::compensation) of a step has separate states.
 
-use catga_core::Timestamp;
+use catga_vocabulary::Timestamp;
 
 use super::CompensationState;
 use crate::sagas::records::event::{Plan, StoredResult};

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::saga::Action;
+use catga_vocabulary::saga::Action;
 
 use super::Function;
 use crate::sagas::records::event::{MissedEvents, StepKind};

@@ -17,7 +17,7 @@
 //! each pass continues with the other requests and returns the first failure at its end. So the new requests are known
 //! even if the saga pauses.
 
-use catga_core::saga::{Action, RequestId, StepRequest};
+use catga_vocabulary::saga::{Action, RequestId, StepRequest};
 
 use super::mismatches::check_message;
 use super::{Claim, Function};

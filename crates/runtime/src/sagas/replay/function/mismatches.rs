@@ -6,7 +6,7 @@
 //!
 //! A request is *new* if it matches no recorded step. A recorded step is *unclaimed* if no request matches it.
 
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::Function;
 use super::renames::renamed_step;

@@ -7,7 +7,7 @@
 //! A request is *new* if it matches no recorded step. A recorded step is **missing** while the function has neither
 //! asked for it nor declared it as removed, and no operator has skipped it.
 
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::Function;
 use crate::sagas::records::event::{Plan, StepKind};

@@ -11,8 +11,8 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::payload_hash;
-use catga_core::saga::{Action, StepRequest};
+use catga_vocabulary::payload_hash;
+use catga_vocabulary::saga::{Action, StepRequest};
 
 use super::Function;
 use crate::command::catalog::Catalog;

@@ -3,7 +3,7 @@
 //! A replay stops at the first step without a result, so it cannot show what the function asks for later. A trial can.
 //! It runs no step and records nothing.
 
-use catga_core::saga::StepResult;
+use catga_vocabulary::saga::StepResult;
 
 use super::Function;
 use crate::sagas::records::record::Blocker;

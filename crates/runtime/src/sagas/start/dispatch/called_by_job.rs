@@ -4,10 +4,10 @@
 //! [`Cause`], the event that led to it, so both sagas get the events recorded since `Placed`. But the second saga must
 //! not get the payment that the first has received.
 
-use catga_core::{Fault, MessageId, Outcome};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, MessageId, Outcome};
 
-use crate::command::sends::{Cause, CurrentJob};
+use crate::command::jobs::{Cause, CurrentJob};
 use crate::sagas::SagaId;
 use crate::sagas::records::instance::Instance;
 

@@ -12,12 +12,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga_core::{
-    CallSite, Context, EncodedCommand, Fault, FaultCode, MessageId, Outcome, Report, Request,
-};
 use catga_engine::IdempotencyKey;
 use catga_host::BoxFuture;
 use catga_journal::failpoints::Failpoint;
+use catga_vocabulary::{
+    CallSite, Context, EncodedCommand, Fault, FaultCode, MessageId, Outcome, Report, Request,
+};
 
 use super::progress::{Input, Progress};
 use super::{KEY_BYTES_MAX, called_by_job};
@@ -28,10 +28,10 @@ use crate::command::admission::call_context::idempotency_key;
 use crate::command::admission::job_keys::{JobMark, is_job};
 use crate::command::admission::{AdmittedCommand, PayloadHashes, saga_keys};
 use crate::command::commit::Writes;
+use crate::command::jobs::{Cause, CurrentJob};
+use crate::command::read_models::Views;
 use crate::command::schemas::CommandSchemas;
-use crate::command::sends::{Cause, CurrentJob};
 use crate::command::stored::{StoredContext, read};
-use crate::command::views::Views;
 use crate::sagas::machine::Machine;
 use crate::sagas::records::event::{RunStart, StoredResult};
 use crate::sagas::records::instance::Instance;
@@ -109,7 +109,7 @@ impl<'a> Caller<'a> {
                 offer = self.begin(&id, key.as_ref(), &command, input, cause, &mut call).await?;
             }
             // Count a side effect for the calling handler, if any: from here on, the steps run even if this call fails.
-            catga_core::count_side_effects(1);
+            catga_vocabulary::count_side_effects(1);
 
             // Free the admission slot before waiting. The saga's steps need those slots of `limits.in_flight`
             // themselves.

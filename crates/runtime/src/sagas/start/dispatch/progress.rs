@@ -3,7 +3,7 @@
 //! For example, a retry of `PlaceOrder` with the key `o-17` finds its saga open or answered. A call with that key and
 //! another order fails with `payload-mismatch`.
 
-use catga_core::{Fault, FaultCode, Outcome};
+use catga_vocabulary::{Fault, FaultCode, Outcome};
 
 use super::caller::Caller;
 use crate::command::payload_order::tuples_differ;

@@ -30,7 +30,7 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use catga_broker::BrokerMessage;
-use catga_core::{Context, EncodedCommand, Fault, FaultCode, Offset, StreamName};
+use catga_vocabulary::{Context, EncodedCommand, Fault, FaultCode, Offset, StreamName};
 
 use self::retries::{MessageRetries, classify};
 use super::attempt_limit::{AttemptLimit, AttemptPermit};
@@ -46,7 +46,7 @@ use crate::base::stored_texts::{OTHER_CONTENT, split_code};
 use crate::base::supervisor::Work;
 use crate::command::catalog::Handler;
 use crate::command::commit::Writes;
-use crate::command::sends::ids::OF_MESSAGE;
+use crate::command::jobs::ids::OF_MESSAGE;
 
 /// How often to check whether a paused inbox may go on.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use catga_broker::{CommandTable, Consumer, Source, TableHistory, Unavailable};
-use catga_core::{Fault, Offset, StreamName};
 use catga_host::timeout;
+use catga_vocabulary::{Fault, Offset, StreamName};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{Notify, watch};

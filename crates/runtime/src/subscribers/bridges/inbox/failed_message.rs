@@ -13,8 +13,10 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_broker::BrokerMessage;
-use catga_core::{Fault, NewEvent, Person, RecordedEvent, StagedPerson, StreamName, person_id};
 use catga_engine::RecordWrite;
+use catga_vocabulary::{
+    Fault, NewEvent, Person, RecordedEvent, StagedPerson, StreamName, person_id,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::base::error_texts::shortened;

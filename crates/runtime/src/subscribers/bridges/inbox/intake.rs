@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{Source, Unavailable};
-use catga_core::Fault;
 use catga_host::{BoxFuture, Host};
 use catga_journal::Watermark;
+use catga_vocabulary::Fault;
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 

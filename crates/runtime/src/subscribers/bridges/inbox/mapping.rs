@@ -7,8 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use catga_broker::{BrokerMessage, CommandRow};
-use catga_core::secret_fields::with_blank_passwords;
-use catga_core::{
+use catga_vocabulary::secret_fields::with_blank_passwords;
+use catga_vocabulary::{
     Command, Context, Decryption, EncodedCommand, ErrorChain, Fault, Format, Shape, encoded,
     next_past, panic_message,
 };

@@ -5,19 +5,19 @@
 //! as a saga, is recorded as a send, which the scheduler runs later. So is a row with options, such as a delay,
 //! whatever its handler is.
 
-use catga_core::saga::StepResult;
-use catga_core::{Context, Due, EncodedCommand, Fault, Offset, SendPolicy, StagedSend};
 use catga_engine::{IdempotencyKey, RecordedAnswer, Verdict};
+use catga_vocabulary::saga::StepResult;
+use catga_vocabulary::{Context, Due, EncodedCommand, Fault, Offset, SendPolicy, StagedSend};
 
 use super::row_options::apply_row_options;
 use crate::command::admission::PayloadHashes;
 use crate::command::catalog::{Handler, Handlers, JoinedError};
 use crate::command::commit::{JoinedJob, Writes, changed_meanwhile};
 use crate::command::faults::invalid_effect;
-use crate::command::sends::SendOrigin;
-use crate::command::sends::ids::check_unused;
-use crate::command::sends::names::{check_replaced, give_owners};
-use crate::command::sends::owners::check_owners;
+use crate::command::jobs::SendOrigin;
+use crate::command::jobs::ids::check_unused;
+use crate::command::jobs::names::{check_replaced, give_owners};
+use crate::command::jobs::owners::check_owners;
 
 /// Follows the text of a rejection of the kind `Forbidden` or `Unauthenticated`.
 const NO_GRANTS: &str = " (a message has no grants and no credential: see `Inbox::principal`)";

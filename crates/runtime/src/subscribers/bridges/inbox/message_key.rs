@@ -15,9 +15,9 @@
 //! headers when it retries, and the function may put the current time into the command.
 
 use catga_broker::{BrokerMessage, bytes_of};
-use catga_core::{EncodedCommand, Fault, MessageId, owned_name};
 use catga_engine::{IdempotencyKey, Lookup};
 use catga_journal::Journal;
+use catga_vocabulary::{EncodedCommand, Fault, MessageId, owned_name};
 use serde_json::Value;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -354,9 +354,9 @@ fn long_numbers_hash(body: &[u8]) -> u64 {
 mod tests {
     use std::sync::Arc;
 
-    use catga_core::{AttemptId, NodeName, SessionId};
     use catga_engine::{Directive, Effect};
     use catga_host::TokioHost;
+    use catga_vocabulary::{AttemptId, NodeName, SessionId};
 
     use super::*;
     use crate::{Backend, Memory};

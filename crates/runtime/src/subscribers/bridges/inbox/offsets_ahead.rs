@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use catga_broker::Source;
-use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use super::Inbox;
 use super::partition_record::PartitionRecord;

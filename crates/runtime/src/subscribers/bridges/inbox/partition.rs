@@ -22,8 +22,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{Bookmark, Entry, Reading, Topic, Unavailable};
-use catga_core::{NO_CONTEXT, Offset, StreamName};
 use catga_host::timeout;
+use catga_vocabulary::{NO_CONTEXT, Offset, StreamName};
 use futures_util::StreamExt;
 
 use super::attempts::{Arrival, MessageOutcome, PartitionFence};

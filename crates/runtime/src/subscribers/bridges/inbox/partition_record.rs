@@ -8,8 +8,8 @@
 //! also builds the writes for an operator's retry of a notice.
 
 use catga_broker::Unavailable;
-use catga_core::{Fault, Offset, StreamName};
 use catga_journal::Journal;
+use catga_vocabulary::{Fault, Offset, StreamName};
 
 use super::Inbox;
 use super::failed_message::PartitionNotice;

@@ -7,8 +7,8 @@
 use std::sync::OnceLock;
 
 use catga_broker::{BrokerMessage, Source};
-use catga_core::{EncodedCommand, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent};
 use catga_journal::Journal;
+use catga_vocabulary::{EncodedCommand, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent};
 
 use super::Inbox;
 use super::failed_message::FailedMessage;
@@ -18,7 +18,7 @@ use crate::base::stored_texts;
 use crate::base::work_error::WorkError;
 use crate::command::catalog::{Handlers, JoinedError};
 use crate::command::commit::Writes;
-use crate::command::sends::ids::{IN_USE, OF_MESSAGE};
+use crate::command::jobs::ids::{IN_USE, OF_MESSAGE};
 use crate::command::stored::read;
 
 /// The retry of one dead letter of an inbox.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use catga_broker::{BrokerMessage, CommandRow, Unavailable};
-use catga_core::{CipherError, PersonCipher};
+use catga_vocabulary::{CipherError, PersonCipher};
 
 /// The pseudo-person whose keys encrypt rows. No real person has this id, since `%` is escaped in those.
 const ANY_ROW: &str = "%row";

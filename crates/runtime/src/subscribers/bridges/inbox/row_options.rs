@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, CommandRow, RowOptions};
-use catga_core::{Due, Fault, StagedSend};
+use catga_vocabulary::{Due, Fault, StagedSend};
 
 use super::Inbox;
 

@@ -10,8 +10,10 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Condition, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent, StreamName};
 use catga_journal::{Journal, Watermark};
+use catga_vocabulary::{
+    Condition, Fault, FaultCode, NO_CONTEXT, Offset, RecordedEvent, StreamName,
+};
 use futures_util::future::join;
 
 use super::Inbox;

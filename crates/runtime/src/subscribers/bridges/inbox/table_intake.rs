@@ -17,8 +17,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{CommandRow, CommandRows, CommandTable, Consumer, Unavailable};
-use catga_core::{Fault, Offset};
 use catga_host::{BoxFuture, timeout};
+use catga_vocabulary::{Fault, Offset};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 

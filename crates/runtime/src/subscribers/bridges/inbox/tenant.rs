@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use catga_broker::BrokerMessage;
-use catga_core::{ErrorChain, check_tenant_name};
+use catga_vocabulary::{ErrorChain, check_tenant_name};
 
 use super::Inbox;
 use super::mapping::catching_panics;

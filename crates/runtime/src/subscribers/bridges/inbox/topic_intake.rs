@@ -10,8 +10,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use catga_broker::{Topic, Unavailable};
-use catga_core::NO_CONTEXT;
 use catga_host::BoxFuture;
+use catga_vocabulary::NO_CONTEXT;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 

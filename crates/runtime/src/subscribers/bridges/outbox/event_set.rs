@@ -1,6 +1,6 @@
 //! Lets a program name several event types at once, as a tuple: `outbox.events::<(Placed, Shipped)>()`.
 
-use catga_core::{EventVisitor, StreamEvent, StreamPlace};
+use catga_vocabulary::{EventVisitor, StreamEvent, StreamPlace};
 
 use crate::Outbox;
 

@@ -28,7 +28,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, PublishError, Publisher};
-use catga_core::RecordedEvent;
+use catga_vocabulary::RecordedEvent;
 
 use super::target::{OutboxTarget, Unpublishable};
 use crate::base::error_texts::ErrorWatch;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_broker::{BrokerMessage, PublishError, Publisher, Unavailable};
-use catga_core::{ErrorChain, Fault, RecordedEvent};
 use catga_host::Host;
+use catga_vocabulary::{ErrorChain, Fault, RecordedEvent};
 
 use super::{EventMapping, Outbox};
 use crate::People;

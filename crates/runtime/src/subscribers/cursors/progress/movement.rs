@@ -5,7 +5,7 @@
 
 use std::mem;
 
-use catga_core::Offset;
+use catga_vocabulary::Offset;
 
 use super::SubscriberProgress;
 use crate::subscribers::cursors::cursor::{Coverage, Cursor, EventPosition, ProcessedRange};

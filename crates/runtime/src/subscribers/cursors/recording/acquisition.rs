@@ -3,7 +3,7 @@
 //!
 //! The last owner may have run another release, in which the subscriber took other events or had other names.
 
-use catga_core::{FaultCode, Offset};
+use catga_vocabulary::{FaultCode, Offset};
 
 use super::Recorder;
 use crate::base::race::race;

@@ -2,7 +2,7 @@
 //!
 //! Journals hold these messages, so the tag of a field never changes.
 
-use catga_core::{Offset, StreamName, Timestamp};
+use catga_vocabulary::{Offset, StreamName, Timestamp};
 use prost::Message;
 
 use crate::base::retry_hints::RetryHints;

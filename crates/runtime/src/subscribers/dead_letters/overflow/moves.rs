@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use catga_core::{Fault, FaultCode, Offset, StreamName};
+use catga_vocabulary::{Fault, FaultCode, Offset, StreamName};
 
 use super::{ALL, Overflow, OverflowLetter};
 use crate::Limits;

@@ -16,8 +16,8 @@
 
 use std::time::Duration;
 
-use catga_core::RecordedEvent;
 use catga_host::AbortOnDrop;
+use catga_vocabulary::RecordedEvent;
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 

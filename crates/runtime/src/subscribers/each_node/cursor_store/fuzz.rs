@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use catga_core::Offset;
 use catga_fuzz::Choices;
 use catga_host::Disk;
 use catga_journal::segment::{FileKind, SlotFile};
+use catga_vocabulary::Offset;
 
 use super::{Cursor, CursorKey, CursorStore, decode, name_of};
 use crate::base::named_files::damage::{damage, read_damaged};

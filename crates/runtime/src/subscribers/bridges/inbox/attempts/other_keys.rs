@@ -1,7 +1,7 @@
 //! Recognizes a message that was recorded under another key than the one that this release derives.
 
 use catga_broker::BrokerMessage;
-use catga_core::Fault;
+use catga_vocabulary::Fault;
 
 use crate::subscribers::bridges::inbox::intake::Intake;
 use crate::subscribers::bridges::inbox::message_key::MessageKey;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use catga_core::{Fault, FaultCode, FaultKind};
+use catga_vocabulary::{Fault, FaultCode, FaultKind};
 
 use super::{Arrival, PendingMessage};
 use crate::base::job_error::{JobError, JobErrorKind};

@@ -1,0 +1,245 @@
+//! The task of one schedule: it waits for each *occurrence* (each time of the cron expression), and sends the
+//! schedule's command.
+//!
+//! The task is a loop. Each round reads the schedule's record, and finds the first of these states that applies:
+//!
+//! | state | the task | and goes on when |
+//! |---|---|---|
+//! | restored from a backup, and not resumed | waits | an operator resumes the jobs |
+//! | wall clock not confirmed | asks the other members | they confirm the clock |
+//! | record out of date | commits the [updated record](super::catch_up) | the effect has a verdict |
+//! | paused, or not due | sleeps | the time comes, or the record or a pause changes |
+//! | previous occurrence not ended | waits | its send has run or is a dead letter, and its saga has ended |
+//! | due | commits the send and the advanced record as one effect | the effect has a verdict |
+//! | stopped, since making the command crashes the process | raises a finding | never, in this task |
+
+use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use catga_vocabulary::{Fault, Timestamp, panic_message};
+
+use super::cron::Cron;
+use super::{CheckedSchedule, MakeCommand, ScheduleRecord, key};
+use crate::base::race::unless;
+use crate::base::supervisor::{Interrupted, Work, WorkKind};
+use crate::command::Commands;
+use crate::command::commit::Writes;
+use crate::command::stored::{StoredCommand, StoredContext, read};
+use crate::jobs;
+use crate::jobs::policy::StoredPolicy;
+use crate::jobs::{SendRecord, SendRuntime};
+use crate::sagas::SagaId;
+use crate::scheduler::Scheduler;
+use crate::scheduler::restore::RESUMED;
+use crate::scheduler::stored_command::to_stored;
+use crate::scheduler::time::{Clock, Now, Time};
+use crate::{FindingCode, Pausable};
+
+impl CheckedSchedule {
+    /// Sends the command at each occurrence. Returns only with a fault of the journal, or if the command cannot be
+    /// made. The caller then runs it again after a backoff.
+    pub(in crate::jobs) async fn run(&self, sends: &SendRuntime) -> Result<(), Fault> {
+        let scheduler = &*sends.scheduler;
+        let commands = &scheduler.commands;
+        let journal = scheduler.journal();
+        let key = key(&self.name);
+        let resumed = journal.watch_records(RESUMED);
+        let work = commands.node.supervisor.work(WorkKind::Schedule, &self.name);
+        // The first confirmed reading of the wall clock in this task.
+        let mut started_ms = None;
+        let changes = journal.watch_records(key.as_str());
+        commands.pauses.notify_on_change(&changes);
+
+        loop {
+            let (offset, mut record) = ScheduleRecord::read(journal, &key).await?;
+            if scheduler.holds(record.incarnation).await? {
+                resumed.changed().await;
+                continue;
+            }
+            let now = Now::of(commands);
+            if !now.is_wall_confirmed {
+                commands.clock.confirm_wall().await;
+                continue;
+            }
+
+            let now_ms = now.wall.as_millis();
+            let edit = self.edit_of(&record, *started_ms.get_or_insert(now_ms), now_ms);
+            let mut writes = Writes::default();
+            let is_updated = self.update_record(commands, &mut record, &edit, now_ms);
+            if !is_updated {
+                let cron = edit.former.as_ref().unwrap_or(&self.cron);
+                let next = cron.after(Timestamp::from_millis(record.upto_ms));
+                let sendable = self.wait_until_sendable(sends, &work, &record, next);
+                // A change of the record or of a pause ends the wait, since it may change what is due.
+                let is_sendable = unless(changes.changed(), sendable).await.transpose()?;
+                if is_sendable != Some(true) {
+                    continue;
+                }
+
+                let until =
+                    if edit.former.is_some() { edit.effective_at } else { Now::of(commands).wall };
+                // The supervisor counts crashes per item, so use the same item, `()`, for all occurrences. With an item
+                // for each occurrence the count would never grow, since each restart may attempt a different one.
+                let _attempt = match work.begin(()) {
+                    Ok(attempt) => attempt,
+                    Err(crashed) => return self.stop(scheduler, &crashed).await,
+                };
+                self.fire(scheduler, cron, until, &mut record, &mut writes)?;
+            }
+
+            // A conflict is no error: the next round reads the record again.
+            writes.append(record.writes(&key, offset));
+            scheduler.commit(writes).await?;
+            work.advanced();
+            sends.due_schedules.lock().remove(&self.name);
+        }
+    }
+
+    /// Waits until the `next` occurrence can be sent. If an operator has requested an extra occurrence, it waits for
+    /// that one instead.
+    ///
+    /// Returns false if it has only slept, and the caller must check the time again.
+    async fn wait_until_sendable(
+        &self,
+        sends: &SendRuntime,
+        work: &Work,
+        record: &ScheduleRecord,
+        next: Option<Timestamp>,
+    ) -> Result<bool, Fault> {
+        let scheduler = &*sends.scheduler;
+        let commands = &*scheduler.commands;
+        let pauses = &commands.pauses;
+        let now = Now::of(commands);
+        // An extra occurrence is due at once, even if the node that recorded the request has a clock that is ahead.
+        let extra_ms = record.extra_ms.map(|ms| ms.min(now.wall.as_millis()));
+        let due_ms = match extra_ms.or(next.map(Timestamp::as_millis)) {
+            Some(ms) if !pauses.is_paused(Pausable::Schedule, &self.name) => ms,
+            // Never due: the schedule is paused, or has no further occurrence.
+            _ => u64::MAX,
+        };
+        let due = Time::new(Clock::Wall, due_ms);
+
+        // Note whether the schedule is due, so that the health can report it if it stays due for long. That does not
+        // apply while an operator has paused the command's sends.
+        let is_expected = now.has_reached(due) && !pauses.is_paused(Pausable::Sends, self.command);
+        work.set_waiting(is_expected);
+        if is_expected {
+            sends.due_schedules.lock().insert(self.name.clone(), due.ms);
+        } else {
+            sends.due_schedules.lock().remove(&self.name);
+        }
+
+        if !now.has_reached(due) {
+            due.wait(commands).await;
+            return Ok(false);
+        }
+        self.wait_for_previous(scheduler, record).await?;
+        // That wait may have been long, and the confirmation of the clock may have expired.
+        commands.clock.confirm_wall().await;
+        Ok(true)
+    }
+
+    /// Stops the schedule until the node restarts, because making its command keeps crashing the process. Never
+    /// returns.
+    async fn stop(&self, scheduler: &Scheduler, why: &Interrupted) -> Result<(), Fault> {
+        let name = &self.name;
+        let message = format!("schedule {name} is stopped: its command cannot be made: {why}");
+        tracing::error!(schedule = name, %why, "a schedule is stopped");
+        let finding = FindingCode::ScheduleSkipped.finding(message).with("schedule", name);
+        scheduler.node.findings.raise(finding);
+        pending().await
+    }
+
+    /// Waits until the previous occurrence has ended, since occurrences never overlap. Its send must have run or be a
+    /// dead letter, and its saga must have ended.
+    ///
+    /// The exception is a dead letter whose attempts have crashed the process. It keeps blocking the schedule, since
+    /// each further occurrence would crash the process again.
+    async fn wait_for_previous(
+        &self,
+        scheduler: &Scheduler,
+        record: &ScheduleRecord,
+    ) -> Result<(), Fault> {
+        let journal = scheduler.journal();
+        let saga = SagaId::new(&record.command, &record.send, None);
+        let send = jobs::key(&record.send);
+        let watch = journal.watch_records(send.as_str());
+        let blocks_schedule =
+            |send: &SendRecord| !send.is_dead_letter() || send.failures.is_by_crash;
+        while read(journal, &send).await?.is_some_and(|(_, send)| blocks_schedule(&send)) {
+            watch.changed().await;
+        }
+
+        // The record of a saga exists only while the saga is open.
+        let watch = journal.watch_records(saga.stream().as_str());
+        if journal.record(saga.stream()).await?.is_some() {
+            tracing::info!(schedule = self.name, %saga, "a schedule is due and waits for its former saga");
+        }
+        while journal.record(saga.stream()).await?.is_some() {
+            watch.changed().await;
+        }
+        Ok(())
+    }
+
+    /// Adds the send of one occurrence to `writes`, and notes it in `record`.
+    ///
+    /// If an operator has requested an extra occurrence, that one is sent. Otherwise [`advance`](Self::advance) chooses
+    /// among the occurrences of `cron` up to `until`, and may skip them all.
+    fn fire(
+        &self,
+        scheduler: &Scheduler,
+        cron: &Cron,
+        until: Timestamp,
+        record: &mut ScheduleRecord,
+        writes: &mut Writes,
+    ) -> Result<(), Fault> {
+        let commands = &scheduler.commands;
+        let now = Now::of(commands);
+        let extra = record.extra_ms.take().map(Timestamp::from_millis);
+        let Some(at) = extra.or_else(|| self.advance(commands, cron, until, record, now)) else {
+            return Ok(());
+        };
+
+        // After a fault the record stays as it is, so the restarted task tries this occurrence again.
+        let (command, or_else) = self.commands_at(at, commands)?;
+        // The id of the send follows from the schedule and the time. The mark keeps an extra occurrence apart
+        // from a regular one at the same time.
+        let mark = if extra.is_some() { "/extra" } else { "" };
+        let origin = format!("{}/{}{mark}", key(&self.name), at.as_millis());
+        let mut send = SendRecord::new(commands, &origin, command, StoredContext::default());
+        send.context.tenant.clone_from(&self.tenant);
+        send.or_else = or_else.map(Box::new);
+        send.policy = StoredPolicy::of(&self.policy, now.wall);
+        record.last_ms = Some(at.as_millis());
+        record.send = send.id.clone();
+        self.command.clone_into(&mut record.command);
+        send.write(commands, &record.send, Some(now.ready()), writes);
+        record.skipped = None;
+        Ok(())
+    }
+
+    /// The command of the occurrence `at`, and its follow-up.
+    fn commands_at(
+        &self,
+        at: Timestamp,
+        commands: &Commands,
+    ) -> Result<(StoredCommand, Option<StoredCommand>), Fault> {
+        let command = command_at(&self.make, at, commands)?;
+        let or_else = self.or_else.as_ref().map(|or_else| command_at(&or_else.make, at, commands));
+        Ok((command, or_else.transpose()?))
+    }
+}
+
+/// Calls the program's function that makes a command for the occurrence `at`, and checks the result.
+fn command_at(
+    make: &MakeCommand,
+    at: Timestamp,
+    commands: &Commands,
+) -> Result<StoredCommand, Fault> {
+    let made = catch_unwind(AssertUnwindSafe(|| make(at))).map_err(|panic| {
+        Fault::internal(format!("making its command panicked: {}", panic_message(&*panic)))
+    });
+    // The outer error is a panic. The inner one says that the command cannot be encoded.
+    let command = made??;
+    to_stored(commands, &command).map_err(Fault::internal)
+}
