@@ -117,7 +117,8 @@ impl Server {
             (Some(_), _) => command.args(&arguments[..end]),
             (None, None) => command.args(["--nodes", "1"]),
             (None, Some(members)) => {
-                let (count, first) = (members.len(), members[0].port());
+                let count = members.len();
+                let first = members[0].port();
                 command.args(["--nodes", &count.to_string(), "--port", &first.to_string()])
             }
         };
@@ -342,7 +343,8 @@ impl Server {
     }
 
     fn exited(&self, status: ExitStatus, output: String) -> ServerError {
-        let (node, log) = (self.options.label(), self.options.log.clone());
+        let node = self.options.label();
+        let log = self.options.log.clone();
         ServerError::Exited { node, status, output, log }
     }
 
@@ -360,7 +362,8 @@ impl Server {
         expected: &'static str,
     ) -> Result<(), ServerError> {
         if since.elapsed() > TIMEOUT {
-            let (node, log) = (self.options.label(), self.options.log.clone());
+            let node = self.options.label();
+            let log = self.options.log.clone();
             return Err(ServerError::TimedOut { node, expected, waited: TIMEOUT, log });
         }
         Ok(())

@@ -37,9 +37,12 @@ impl Servers {
             .enumerate()
             .map(|(number, options)| (options.host, port(number)).into())
             .collect();
-        let server = |(number, options): (usize, ServerOptions)| match is_standalone {
-            true => Server::standalone(options, port(number)),
-            false => Server::member(options, port(number), Arc::clone(&members)),
+        let server = |(number, options): (usize, ServerOptions)| {
+            if is_standalone {
+                Server::standalone(options, port(number))
+            } else {
+                Server::member(options, port(number), Arc::clone(&members))
+            }
         };
         Self(options.into_iter().enumerate().map(server).collect())
     }
@@ -159,7 +162,9 @@ impl Servers {
     /// # Cancel safety
     /// Cancel-safe.
     pub async fn wait_until_rest_is_ready(&mut self) -> Result<Vec<ServerError>, ServerError> {
-        let (since, mut last_exit, mut exited) = (Instant::now(), Instant::now(), Vec::new());
+        let since = Instant::now();
+        let mut last_exit = Instant::now();
+        let mut exited = Vec::new();
         loop {
             let mut pending = None;
             for (index, server) in self.0.iter_mut().enumerate() {

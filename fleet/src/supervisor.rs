@@ -122,7 +122,8 @@ async fn check_unused(servers: &Servers) -> Result<(), Box<dyn Error>> {
     // Checks the ports first: another cluster's nodes on these ports would be mistaken for ours.
     for server in servers.all() {
         if let Err(error) = TcpListener::bind(server.address()) {
-            let (name, port) = (server.options().label(), server.address().port());
+            let name = server.options().label();
+            let port = server.address().port();
             return Err(format!("{name} cannot listen on port {port}: {error}{FREE_PORTS}").into());
         }
     }
@@ -265,7 +266,8 @@ async fn restart(
         let server = servers.server_mut(*number);
         match server.wait_until_ready().await {
             Ok(_) => {
-                let (node, pid) = (server.options().label(), server.pid().unwrap_or_default());
+                let node = server.options().label();
+                let pid = server.pid().unwrap_or_default();
                 print(&format!("{node} is back as process {pid}, and has caught up.\n"));
             }
             // The next check reports it.
@@ -277,9 +279,6 @@ async fn restart(
 }
 
 fn with_advice(why: ServerError) -> String {
-    let advice = match why.is_port_taken() {
-        true => FREE_PORTS,
-        false => "",
-    };
+    let advice = if why.is_port_taken() { FREE_PORTS } else { "" };
     format!("{why}{advice}")
 }

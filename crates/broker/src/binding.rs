@@ -38,9 +38,10 @@ impl Binding {
     pub fn headers(self, message: &BrokerMessage) -> Vec<(String, String)> {
         let mut headers = message.headers.clone();
         for (name, value) in &message.attributes {
-            let value = match self.is_escaped {
-                true => utf8_percent_encode(value, ESCAPED).to_string(),
-                false => value.clone(),
+            let value = if self.is_escaped {
+                utf8_percent_encode(value, ESCAPED).to_string()
+            } else {
+                value.clone()
             };
             headers.insert(format!("{}{name}", self.prefixes[0]), value);
         }
@@ -57,9 +58,10 @@ impl Binding {
         let mut message = BrokerMessage::default();
         for (name, value) in headers {
             if let Some(attribute) = self.attribute(&name) {
-                let value = match self.is_escaped {
-                    true => text_of(&Vec::from_iter(percent_decode_str(&value))),
-                    false => value,
+                let value = if self.is_escaped {
+                    text_of(&Vec::from_iter(percent_decode_str(&value)))
+                } else {
+                    value
                 };
                 message.attributes.insert(attribute, value);
             } else if self.id.is_some_and(|id| name.eq_ignore_ascii_case(id)) {

@@ -51,7 +51,8 @@ impl<'h> Subject<'h> {
 
     /// Publishes as an outbox does, with retries after an outage. Returns the ids of the rejected messages.
     async fn publish(&self, mut messages: Vec<BrokerMessage>) -> Vec<String> {
-        let (mut rejected, mut outage) = (Vec::new(), None);
+        let mut rejected = Vec::new();
+        let mut outage = None;
         for _ in 0..3 {
             let publisher = self.within("destination 5", self.destination.connect()).await;
             let mut publisher = publisher.expect("destination 5: it connects");
@@ -106,7 +107,8 @@ async fn within<T>(host: &dyn Host, rule: &str, future: impl Future<Output = T>)
 
 fn message(key: usize, round: usize) -> BrokerMessage {
     // Includes characters that NATS does not allow in a subject or a header.
-    let (id, key) = (format!("{key}-{round}"), format!("kéy {key}.*>%2F"));
+    let id = format!("{key}-{round}");
+    let key = format!("kéy {key}.*>%2F");
     let attributes = [("id", &*id), ("subject", &key), ("type", "checked"), ("note", " a\r\n\"b")];
     BrokerMessage {
         attributes: attributes.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
@@ -124,7 +126,8 @@ fn check_messages(sent: &[BrokerMessage], received: &[BrokerMessage]) {
         let of_key = |all: &[BrokerMessage]| -> Vec<BrokerMessage> {
             all.iter().filter(|message| message.key == *key).cloned().collect()
         };
-        let (sent, received) = (of_key(sent), of_key(received));
+        let sent = of_key(sent);
+        let received = of_key(received);
         let ids = |all: &[BrokerMessage]| all.iter().map(|it| it.id.clone()).collect::<Vec<_>>();
         assert_eq!(ids(&received), ids(&sent), "destination 3: in order for each key");
         for (sent, mut received) in sent.into_iter().zip(received) {
@@ -181,7 +184,8 @@ async fn check_topic(subject: &Subject<'_>, topic: &dyn Topic, count: usize) -> 
     }
     for (partition, entries) in &read {
         assert!(entries.is_sorted_by(|a, b| a.offset < b.offset), "topic 2: increasing offsets");
-        let (middle, last) = (&entries[entries.len() / 2], &entries[entries.len() - 1]);
+        let middle = &entries[entries.len() / 2];
+        let last = &entries[entries.len() - 1];
         assert_eq!((entries[0].behind > 0, last.behind), (true, 0), "topic 3: how many follow");
         let again = subject.within("topic 3", topic.read(partition, middle.offset)).await;
         let again = subject.within("topic 3", again.expect("topic 3").next()).await;

@@ -50,9 +50,10 @@ impl Serializer for FiniteCheck {
     }
 
     fn serialize_f64(self, number: f64) -> Result<()> {
-        match number.is_finite() {
-            true => Ok(()),
-            false => Err(ser::Error::custom(format_args!("JSON has no number {number}"))),
+        if number.is_finite() {
+            Ok(())
+        } else {
+            Err(ser::Error::custom(format_args!("JSON has no number {number}")))
         }
     }
 

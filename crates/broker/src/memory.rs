@@ -201,8 +201,10 @@ mod tests {
 
     #[tokio::test]
     async fn queues_and_topics_conform() {
-        let (host, broker) = (TokioHost::current(), MemoryBroker::new());
-        let (queue, topic) = (broker.queue("a"), broker.topic("a"));
+        let host = TokioHost::current();
+        let broker = MemoryBroker::new();
+        let queue = broker.queue("a");
+        let topic = broker.topic("a");
         suite(&Subject::new(&host, queue.clone(), queue).with_too_large(2 << 20)).await;
         suite(&Subject::new(&host, topic.clone(), topic).with_too_large(2 << 20)).await;
     }

@@ -32,7 +32,8 @@ impl BrokerMessage {
 
     fn event_in_body(&self) -> Option<Self> {
         let mut fields: Map<String, Value> = self.json().ok()?;
-        let (data, encoded) = (fields.remove("data"), fields.remove("data_base64"));
+        let data = fields.remove("data");
+        let encoded = fields.remove("data_base64");
         let mut message = self.clone();
         for (name, value) in fields {
             match value {

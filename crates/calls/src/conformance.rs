@@ -31,7 +31,8 @@ impl CallHandler for Echo {
 /// # Panics
 /// If the transport breaks its contract.
 pub async fn run<T: CallTransport>(host: Arc<dyn Host>, transport_of: impl Fn(&str) -> T) {
-    let (orders, nodes) = (transport_of("orders"), ["payments"; 2].map(&transport_of));
+    let orders = transport_of("orders");
+    let nodes = ["payments"; 2].map(&transport_of);
     assert!(orders.check().is_ok() && transport_of("a.b").check().is_err());
     let mut request = CallRequest { name: "payment.charge".to_owned(), ..CallRequest::default() };
     request.headers.set("Catga-Note", "a\r\nb: ü");
@@ -42,7 +43,8 @@ pub async fn run<T: CallTransport>(host: Arc<dyn Host>, transport_of: impl Fn(&s
     let is_not_sent = async |callee| matches!(call(callee).await, Ok(Err(CallError::NotSent(_))));
     assert!(is_not_sent("payments").await, "rule 2");
 
-    let (echo, mut serving) = (Arc::<Echo>::default(), Vec::new());
+    let echo = Arc::<Echo>::default();
+    let mut serving = Vec::new();
     for node in &nodes {
         serving.push(node.serve(echo.clone()).await.expect("it serves"));
     }

@@ -96,7 +96,8 @@ impl MemoryTransport {
         callee: &str,
         request: CallRequest,
     ) {
-        let (this, callee) = (self.clone(), callee.to_owned());
+        let this = self.clone();
+        let callee = callee.to_owned();
         let delay = host.sleep(longest.mul_f64(share(host)));
         let deliver = async move {
             delay.await;
@@ -127,7 +128,8 @@ impl CallTransport for MemoryTransport {
             let why = format!("no node of `{callee}` serves calls");
             return Box::pin(ready(Err(CallError::NotSent(why))));
         };
-        let (faults, mut loses_response) = (self.calls.0.lock().faults.clone(), false);
+        let faults = self.calls.0.lock().faults.clone();
+        let mut loses_response = false;
         if let Some((host, faults)) = faults {
             let happens = |how_often: f64| share(&*host) < how_often;
             let is_delayed = happens(faults.delayed);

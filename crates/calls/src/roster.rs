@@ -84,7 +84,8 @@ impl Roster {
     /// Waits until it is known which nodes can take a call of the message `name`.
     pub async fn prepare(self: &Arc<Self>, name: &str) -> PreparedCall<'_> {
         let is_idle_poll = {
-            let (mut state, now) = (self.state.lock(), self.host.now());
+            let mut state = self.state.lock();
+            let now = self.host.now();
             let age = |at| now.saturating_sub(at);
             let is_idle_poll = name == Self::LONG_POLL
                 && state.polled_at.replace(now).is_none_or(|at| IDLE_POLLS.contains(&age(at)));
@@ -136,21 +137,24 @@ impl Roster {
     /// Forgets all nodes and ends their calls, after the caller has lost its own connection.
     pub fn clear(&self) {
         let mut state = self.state.lock();
-        (state.nodes, state.pinged_at) = (Vec::new(), None);
+        state.nodes = Vec::new();
+        state.pinged_at = None;
     }
 
     fn note(&self, node: &str, takes_calls: Option<bool>) {
         let mut state = self.state.lock();
         let node = state.node(node);
         node.takes_calls = takes_calls.unwrap_or(node.takes_calls);
-        (node.unanswered, node.missed) = (0, 0);
+        node.unanswered = 0;
+        node.missed = 0;
         if state.nodes.iter().all(|it| it.has_answered() || !it.is_usable()) {
             self.stop_waiting();
         }
     }
 
     fn begin_round(self: &Arc<Self>, state: &mut State) {
-        (state.pinged_at, state.has_round) = (Some(self.host.now()), true);
+        state.pinged_at = Some(self.host.now());
+        state.has_round = true;
         state.nodes.iter_mut().for_each(|it| it.unanswered = it.unanswered.saturating_add(1));
         (self.ping)(self);
         self.start_task(state);

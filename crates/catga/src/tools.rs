@@ -65,7 +65,8 @@ pub use catga_runtime::CHECK_VARIABLE;
 /// # Errors
 /// When `dir` does not exist, is none of these, or is in use.
 pub fn verify(dir: impl AsRef<Path>) -> Result<Vec<FileReport>, Fault> {
-    let (files, dir): (Arc<dyn Files>, _) = (Arc::new(Disk), dir.as_ref());
+    let files: Arc<dyn Files> = Arc::new(Disk);
+    let dir = dir.as_ref();
     // `inspect` reports a directory that cannot be listed.
     if let Some(backups) = backups_in(&*files, dir) {
         let reports = backups.verify(&files);

@@ -106,8 +106,12 @@ pub(crate) async fn exports(command: ExportsCommand, target: &Target) -> Done {
 }
 
 fn next_steps(program: &Program, application: &str, dir: &str, moved: &Value) -> String {
-    let (number, name, dir) = (&moved["backup"]["number"], &program.name, quoted(dir));
-    let (sagas, sends, left) = (&moved["sagas"], &moved["sends"], items(&moved["namedSendsLeft"]));
+    let number = &moved["backup"]["number"];
+    let name = &program.name;
+    let dir = quoted(dir);
+    let sagas = &moved["sagas"];
+    let sends = &moved["sends"];
+    let left = items(&moved["namedSendsLeft"]);
     let left: Vec<_> = left.iter().map(|it| format!("  {}\n", printable(text(it)))).collect();
     let left = match left.concat() {
         names if names.is_empty() => names,

@@ -29,9 +29,12 @@ pub(crate) async fn make(target: &Target) -> Done {
     let unreadable = || format!("{}: cannot decode the response about the backup", target.at);
     let number = made["number"].as_u64().ok_or_else(unreadable)?;
     target.output.write(&made, || {
-        let (at, position) = (text(&made["at"]), text(&made["position"]));
-        let (pieces, bytes) = (&made["pieces"], &made["bytes"]);
-        let (new_pieces, new_bytes) = (&made["newPieces"], &made["newBytes"]);
+        let at = text(&made["at"]);
+let position = text(&made["position"]);
+        let pieces = &made["pieces"];
+let bytes = &made["bytes"];
+        let new_pieces = &made["newPieces"];
+let new_bytes = &made["newBytes"];
         let shard = made["shard"].as_str().map(|shard| format!("shard {shard}, ")).unwrap_or_default();
         format!(
             "{shard}backup {number} of {at}: everything up to position {position}; {pieces} files, {bytes} bytes, of \

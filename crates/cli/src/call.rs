@@ -57,8 +57,10 @@ pub(crate) enum ContractCommand {
 pub(crate) async fn run(command: CallCommand) -> Done {
     let CallCommand { callee, message, json, key, message_version, principal, tenant, .. } =
         command;
-    let (body, callee) = (body(json)?, callee.open()?);
-    let (contract, name) = (callee.contract().await?, message.trim().to_owned());
+    let body = body(json)?;
+    let callee = callee.open()?;
+    let contract = callee.contract().await?;
+    let name = message.trim().to_owned();
     let exported = exported(items(&contract["messages"]), &name)?;
     let newest = exported["version"].as_u64().ok_or("cannot decode the contract")?;
     let mut request = CallRequest { name, body: body.into(), ..Default::default() };
@@ -90,9 +92,10 @@ pub(crate) async fn contract(command: ContractCommand, output: Output) -> Done {
         for it in items(&contract["events"]) {
             all.push(json!({ "name": it["names"][0], "kind": "event", "version": it["version"] }));
         }
-        let people = match contract["people"] == true {
-            true => "\nThe caller may decrypt personal data, and read erasures.",
-            false => "",
+        let people = if contract["people"] == true {
+            "\nThe caller may decrypt personal data, and read erasures."
+        } else {
+            ""
         };
         table_of(&all, &["name", "kind", "version", "oldestVersion", "format"]) + people
     })

@@ -124,7 +124,8 @@ pub(crate) fn make_for_development(
         }
     }
     make(dir, &program.cluster()?, nodes, VALID, keeps_ca_key)?;
-    let (dir, days) = (dir.display(), VALID.as_secs() / (24 * 3600));
+    let dir = dir.display();
+    let days = VALID.as_secs() / (24 * 3600);
     writeln!(
         io::stdout(),
         "{dir} contains a CA and certificates for {}, valid for {days} days. Use them for development only.\n\

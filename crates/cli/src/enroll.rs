@@ -45,7 +45,8 @@ pub(crate) async fn run(program: &Program, arguments: Enroll) -> Done {
     let token = JoinToken::parse(&given_token(&arguments)?)?;
     let Enroll { at, name, into, .. } = arguments;
     let file = |ending: &str| into.join(format!("{name}.{ending}"));
-    let (certificate, key) = (file("pem"), file("key"));
+    let certificate = file("pem");
+    let key = file("key");
     if certificate.exists() {
         return Err(
             format!("{} exists already, and is not overwritten", certificate.display()).into()

@@ -67,11 +67,10 @@ pub(crate) struct ExportLines {
 
 impl ImportLines {
     pub(crate) async fn run(self) -> Done {
-        let input: Box<dyn Read + Send> = match self.file == Path::new("-") {
-            true => Box::new(io::stdin()),
-            false => {
-                Box::new(File::open(&self.file).map_err(|it| cannot("read", &self.file, &it))?)
-            }
+        let input: Box<dyn Read + Send> = if self.file == Path::new("-") {
+            Box::new(io::stdin())
+        } else {
+            Box::new(File::open(&self.file).map_err(|it| cannot("read", &self.file, &it))?)
         };
         let text = |done: ImportProgress| {
             let ImportProgress { imported, skipped, .. } = done;
@@ -113,8 +112,11 @@ impl ExportLines {
             return self.run_for_shards(program, choice).await;
         }
         let mut file = self.temporary_file()?;
-        let (mut node, mut report) = (self.target.connect().await?, progress::in_intervals());
-        let (mut range, mut events, mut left_out) = (Some(String::new()), 0, Vec::new());
+        let mut node = self.target.connect().await?;
+        let mut report = progress::in_intervals();
+        let mut range = Some(String::new());
+        let mut events = 0;
+        let mut left_out = Vec::new();
         while let Some(query) = range {
             let path = format!("/cluster/history/export?decrypt={}{query}", self.decrypt);
             let page: ExportedPage = serde_json::from_value(node.get(&path).await?)?;

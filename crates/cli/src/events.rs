@@ -126,9 +126,10 @@ fn check(
         Err(error) if is_broken_pipe(error.io()) => return Ok(false),
         checked => checked?,
     };
-    let written = match is_json {
-        true => writeln!(out, "\n],\n{}\n}}", summary_as_json(&check, of_shards.as_deref())),
-        false => writeln!(out, "{}", summary(&check, of_shards.as_deref().unwrap_or_default())),
+    let written = if is_json {
+        writeln!(out, "\n],\n{}\n}}", summary_as_json(&check, of_shards.as_deref()))
+    } else {
+        writeln!(out, "{}", summary(&check, of_shards.as_deref().unwrap_or_default()))
     };
     match written.and_then(|()| out.flush()) {
         Err(error) if !is_broken_pipe(Some(&error)) => Err(error.into()),

@@ -75,7 +75,8 @@ pub(crate) async fn run(command: HistoryCommand, target: &Target) -> Done {
             target.show(&path, &|found| streams(items(&found["items"])) + at_least(found)).await
         }
         HistoryCommand::Show { stream, before, limit } => {
-            let (stream, before) = (encoded(&stream), given(before));
+            let stream = encoded(&stream);
+            let before = given(before);
             let query = format!("stream={stream}&backwards&before={before}&limit={limit}");
             target.show(&format!("/cluster/history/events?{query}"), &events).await
         }
@@ -134,7 +135,8 @@ fn events(page: &Value) -> String {
 
 /// The principal of an event or an effect, or the job that has acted on its behalf.
 fn caller(of: &Value) -> Option<String> {
-    let (job, principal) = (&of["job"], of["principal"].as_str());
+    let job = &of["job"];
+    let principal = of["principal"].as_str();
     let Some(kind) = job["kind"].as_str() else { return principal.map(str::to_owned) };
     let name = job["name"].as_str().map(|name| format!(" ({name})")).unwrap_or_default();
     let key = job["saga"]["key"].as_str().map(|key| format!(" with key {key}")).unwrap_or_default();
@@ -166,10 +168,15 @@ fn found(found: &Value) -> String {
 
 /// Joins the pages of a tree.
 async fn whole_tree(position: &str, target: &Target) -> Result<Value, Box<dyn Error>> {
-    let (mut node, mut page) = (target.connect().await?, Value::Null);
-    let (mut causes, mut places, mut effects, mut gaps) = (vec![], HashMap::new(), vec![], vec![]);
+    let mut node = target.connect().await?;
+    let mut page = Value::Null;
+    let mut causes = vec![];
+    let mut places = HashMap::new();
+    let mut effects = vec![];
+    let mut gaps = vec![];
     for _ in 0..PAGES_MAX {
-        let (position, after) = (encoded(position), text(&page["next"]));
+        let position = encoded(position);
+        let after = text(&page["next"]);
         page = node.get(&format!("/cluster/history/causes/{position}?after={after}")).await?;
         for cause in items(&page["causes"]) {
             let place = *places.entry(text(&cause["id"]).to_owned()).or_insert(causes.len());
@@ -183,7 +190,8 @@ async fn whole_tree(position: &str, target: &Target) -> Result<Value, Box<dyn Er
             break;
         }
     }
-    let (position, next) = (&page["position"], &page["next"]);
+    let position = &page["position"];
+    let next = &page["next"];
     Ok(
         json!({ "position": position, "causes": causes, "effects": effects, "gaps": gaps, "next": next }),
     )
@@ -197,7 +205,8 @@ fn causes(tree: &Value) -> String {
     let mut children = |id: &str, depth: usize| {
         below.remove(id).unwrap_or_default().into_iter().rev().map(move |cause| (cause, depth))
     };
-    let (mut lines, mut stack): (Vec<String>, Vec<_>) = (Vec::new(), children("", 0).collect());
+    let mut lines: Vec<String> = Vec::new();
+    let mut stack: Vec<_> = children("", 0).collect();
     while let Some((cause, depth)) = stack.pop() {
         let caller = caller(&tree["effects"][0]).filter(|_| depth == 0);
         let mark = if cause["position"] == tree["position"] { '*' } else { ' ' };
@@ -213,7 +222,8 @@ fn causes(tree: &Value) -> String {
 
 fn line(cause: &Value, caller: Option<String>) -> String {
     let with = |word: &str, value: &Value| value.as_str().map(|value| format!("{word}{value}"));
-    let (kind, event) = (text(&cause["kind"]), &cause["event"]);
+    let kind = text(&cause["kind"]);
+    let event = &cause["event"];
     let facts = [
         Some(format!("{kind} {}", text(&cause["name"])).trim_end().to_owned()),
         with("key ", &cause["saga"]["key"]).filter(|_| kind == "saga"),

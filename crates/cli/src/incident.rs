@@ -57,7 +57,8 @@ pub(crate) async fn export_saga(
 async fn export(query: &str, into: &Path, target: &Target, rest_of_test: &str) -> Done {
     let call = Call::get(format!("/cluster/incident?{query}"));
     let file = target.connect().await?.request(call, StatusCode::OK).await?;
-    let (path, bytes) = (into.display().to_string(), file.body.len());
+    let path = into.display().to_string();
+    let bytes = file.body.len();
     create(into, &file.body)
         .map_err(|error| CommandError::of(&error).within(&format!("cannot create {path}")))?;
     target.output.write(&json!({ "file": path, "bytes": bytes }), || {

@@ -85,14 +85,12 @@ fn list(status: &Status, output: Output) -> Done {
             let engine = member.engine_version;
             add_row(&mut table, &[&member.id, &endpoint, &member.role(), &member.status, &engine]);
         }
-        let (table, active) = (crate::table::fitted(&table), status.engine_version);
-        match status.members.iter().any(|member| member.engine_version > active) {
-            true => format!(
+        let table = crate::table::fitted(&table);
+let active = status.engine_version;
+        if status.members.iter().any(|member| member.engine_version > active) { format!(
                 "{table}\nengine version {active} is active; the cluster activates a newer one when all \
                  members support it"
-            ),
-            false => table,
-        }
+            ) } else { table }
     })
 }
 

@@ -61,7 +61,8 @@ impl NewProgram {
     pub(crate) fn write(&self) -> Done {
         let name = &self.name;
         let source = Source::find(self.catga.as_deref(), self.git.as_deref())?;
-        let (place, lock) = (source.place(), source.lock()?);
+        let place = source.place();
+        let lock = source.lock()?;
         let manifest = manifest(name, &source);
         let readme = README.replace("{{name}}", name).replace("{{catga}}", place);
         let mut own = vec![("Cargo.toml", &*manifest), ("README.md", &readme)];

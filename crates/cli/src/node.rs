@@ -218,7 +218,8 @@ pub(crate) fn base_url(at: &str) -> Result<String, String> {
 /// Whether `at` is HTTPS, its host with the port, and the path below which the node has its routes.
 fn split(at: &str) -> Result<(bool, &str, &str), String> {
     let (scheme, host) = at.split_once("://").unwrap_or(("http", at));
-    let (is_https, host) = (scheme.eq_ignore_ascii_case("https"), host.trim_end_matches('/'));
+    let is_https = scheme.eq_ignore_ascii_case("https");
+    let host = host.trim_end_matches('/');
     let (host, prefix) = host.split_at(host.find('/').unwrap_or(host.len()));
     let is_of_a_page = prefix.contains("/cluster/") || prefix.contains(['?', '#']);
     if !(is_https || scheme.eq_ignore_ascii_case("http")) || is_of_a_page {
@@ -304,7 +305,8 @@ mod tests {
     async fn an_address_that_accepts_is_preferred() {
         let bind =
             async || tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.expect("it listens");
-        let (closed, open) = (bind().await, bind().await);
+        let closed = bind().await;
+        let open = bind().await;
         let address =
             |listener: &tokio::net::TcpListener| listener.local_addr().expect("it has one");
         let both = [address(&closed), address(&open)];

@@ -68,7 +68,8 @@ pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -
     }
     let Link { role, name, lifetime, url } = link;
     let name = name.or_else(|| ["USER", "USERNAME"].iter().find_map(|it| std::env::var(it).ok()));
-    let (name, seconds) = (name.unwrap_or_default(), lifetime.as_secs());
+    let name = name.unwrap_or_default();
+    let seconds = lifetime.as_secs();
     let path = format!("/cluster/passes?role={role}&seconds={seconds}&name={}", encoded(&name));
     let created = node.request(Call::post(path, &()), StatusCode::CREATED).await?;
     let mut pass: Value =
@@ -81,11 +82,10 @@ pub(crate) async fn print_link(program: &Program, link: Link, target: &Target) -
 fn describe(program: &Program, pass: &Value) -> String {
     let [link, name, role, end, id] =
         ["link", "name", "role", "expiresAt", "id"].map(|field| text(&pass[field]));
-    let local = match pass["isLocal"] == true {
-        true => {
-            "\nThe cluster cannot record the pass now, so it works only at this node, and ends with its process."
-        }
-        false => "",
+    let local = if pass["isLocal"] == true {
+        "\nThe cluster cannot record the pass now, so it works only at this node, and ends with its process."
+    } else {
+        ""
     };
     format!(
         "{link}\n\nThe link logs in as {name} with the role {role}, until {end}. Treat it as a password.{local}\n\

@@ -34,10 +34,12 @@ pub(crate) enum PeopleCommand {
 }
 
 pub(crate) async fn run(command: PeopleCommand, target: &Target) -> Done {
-    let (mut api, output) = (target.connect_with(TIMEOUT).await?, target.output);
+    let mut api = target.connect_with(TIMEOUT).await?;
+    let output = target.output;
     match command {
         PeopleCommand::Erase { person, reason, tenant } => {
-            let (id, reason) = (encoded(&person), encoded(&reason));
+            let id = encoded(&person);
+            let reason = encoded(&reason);
             let mut path = format!("/cluster/people/{id}/erase?reason={reason}");
             if let Some(tenant) = tenant {
                 path += &format!("&tenant={}", encoded(&tenant));

@@ -18,7 +18,8 @@ pub(crate) fn of_restore() -> impl Fn(u64, u64) + Send + Sync + 'static {
         }
         *last = Some((Instant::now(), done));
         let percent = done.saturating_mul(100).checked_div(all).unwrap_or(100);
-        let (done, all) = (done as f64 / 1e6, all as f64 / 1e6);
+        let done = done as f64 / 1e6;
+        let all = all as f64 / 1e6;
         // A restore continues if standard error is closed.
         let _ = writeln!(io::stderr(), "restored {done:.1} of {all:.1} MB ({percent}%)");
     }

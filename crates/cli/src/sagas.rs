@@ -246,7 +246,9 @@ impl SagaName {
 impl SeenSaga {
     fn listed(item: &Value) -> Option<Self> {
         let field = |name: &str| item[name].as_str().map(str::to_owned);
-        let (command, key, principal) = (field("command")?, field("key")?, field("principal"));
+        let command = field("command")?;
+        let key = field("key")?;
+        let principal = field("principal");
         Some(Self { name: SagaName { command, key, principal }, seen: item["version"].as_u64() })
     }
 

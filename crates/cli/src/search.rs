@@ -43,7 +43,8 @@ pub(crate) async fn first_matches(
         if let Some(mut older) = page["events"].as_array().cloned() {
             older.retain(|it| streams.iter().chain(&events).all(|to| to["stream"] != it["stream"]));
             events.extend(older);
-            (page["streams"], page["events"]) = (streams.into(), events.into());
+            page["streams"] = streams.into();
+            page["events"] = events.into();
         }
         page["examined"] = page["examined"].as_u64().map(|it| it + former).into();
     }

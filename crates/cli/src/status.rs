@@ -165,8 +165,9 @@ async fn read_health(
     let health = api.send(&call).await?;
     // A server with callers may open its status, and still shows its findings only to operators.
     let body = health.value();
-    match body["reasons"].is_array() && body["status"] != "Healthy" && body["findings"].is_null() {
-        true => Ok(api.send_as_operator(call).await.unwrap_or(health)),
-        false => Ok(health),
+    if body["reasons"].is_array() && body["status"] != "Healthy" && body["findings"].is_null() {
+        Ok(api.send_as_operator(call).await.unwrap_or(health))
+    } else {
+        Ok(health)
     }
 }

@@ -45,7 +45,8 @@ pub(crate) fn fitted(table: &Table) -> String {
     let end = |columns: usize| widths[..columns].iter().sum::<usize>() + 2 * columns;
     let kept = (1..=widths.len()).rfind(|columns| end(*columns) <= width).unwrap_or(1);
     let cells = |row: &Row| row.cell_iter().map(Cell::content).collect::<Vec<_>>();
-    let (head, mut lines) = (table.header().map(cells).unwrap_or_default(), Vec::new());
+    let head = table.header().map(cells).unwrap_or_default();
+    let mut lines = Vec::new();
     for (number, row) in table.header().into_iter().chain(table.row_iter()).enumerate() {
         let mut line = String::new();
         for (column, cell) in cells(row).iter().enumerate() {
@@ -70,7 +71,8 @@ pub(crate) fn wrapped(mut line: String, text: &str, width: usize) -> String {
     let mut column = indent;
     for word in text.replace('\n', " ").split_inclusive([' ', ',']) {
         if column > indent && column + width_of(word) > width {
-            (line, column) = (format!("{}\n{}", line.trim_end(), " ".repeat(indent)), indent);
+            line = format!("{}\n{}", line.trim_end(), " ".repeat(indent));
+            column = indent;
         }
         line += word;
         column += width_of(word);

@@ -115,7 +115,8 @@ impl Client {
             () => self.send_once(request),
         };
         let (head, body) = response.await?.into_parts();
-        let (status, bytes_max) = (head.status, self.body_bytes_max);
+        let status = head.status;
+        let bytes_max = self.body_bytes_max;
         match Limited::new(body, bytes_max).collect().await {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
             Err(error) if error.is::<LengthLimitError>() => {
@@ -135,9 +136,12 @@ impl Client {
         }
         let response = self.pool.request(request);
         Box::pin(async {
-            response.await.map_err(|error| match error.is_connect() {
-                true => Error::NotSent(cause(&error)),
-                false => Error::Broken(cause(&error)),
+            response.await.map_err(|error| {
+                if error.is_connect() {
+                    Error::NotSent(cause(&error))
+                } else {
+                    Error::Broken(cause(&error))
+                }
             })
         })
     }

@@ -106,7 +106,8 @@ impl Connector {
         address: Option<String>,
         peer: Peer,
     ) -> BoxFuture<'static, io::Result<Connection>> {
-        let (this, (mut sender, receiver)) = (self.clone(), oneshot::channel());
+        let this = self.clone();
+        let (mut sender, receiver) = oneshot::channel();
         self.spawn(Box::pin(async move {
             let proxy = this.proxies.for_url(&url).filter(|_| address.is_none());
             let opened = Box::pin(this.open(&url, address, proxy, peer));
@@ -145,7 +146,8 @@ impl Connector {
     }
 
     async fn through(&self, proxy: &Proxy, url: &Uri, peer: Peer) -> Result<Connection, String> {
-        let (server, failed) = (proxy.server()?, |error| failure_of(proxy, &cause(&error)));
+        let server = proxy.server()?;
+        let failed = |error| failure_of(proxy, &cause(&error));
         let connection = self.connect_to_any(&address(server.uri())).await.map_err(failed)?;
         let connection =
             self.secure(connection, server.uri(), Peer::Proxy).await.map_err(failed)?;
@@ -172,7 +174,8 @@ impl Connector {
         if found.len() < 2 {
             return self.host.connect(address).await.and_then(keep_alive);
         }
-        let (mut untried, mut running) = (found.into_iter(), Vec::new());
+        let mut untried = found.into_iter();
+        let mut running = Vec::new();
         loop {
             running.extend(untried.next().map(|address| self.host.connect(&address)));
             let first = timeout(&*self.host, NEXT_ADDRESS_AFTER, select_all(&mut running));
@@ -206,9 +209,10 @@ impl Connector {
 
     #[cfg(not(feature = "tls"))]
     async fn secure(&self, plain: Connection, url: &Uri, _: Peer) -> io::Result<Connection> {
-        match is_tls(url) {
-            true => Err(io::Error::other("https needs the feature `https` of `catga`")),
-            false => Ok(plain),
+        if is_tls(url) {
+            Err(io::Error::other("https needs the feature `https` of `catga`"))
+        } else {
+            Ok(plain)
         }
     }
 }

@@ -46,7 +46,8 @@ struct SafeRedirects {
 
 impl Policy<Full<Bytes>, Error> for SafeRedirects {
     fn redirect(&mut self, attempt: &Attempt<'_>) -> Result<Action, Error> {
-        let (from, to) = (attempt.previous(), attempt.location());
+        let from = attempt.previous();
+        let to = attempt.location();
         let drops_body = attempt.method() != attempt.previous_method()
             && attempt.status() != StatusCode::SEE_OTHER;
         let refusal = refusal(from, to)

@@ -11,8 +11,9 @@ use crate::{Client, Error};
 
 #[tokio::test]
 async fn each_failure_has_its_own_error() {
-    let (client, url, (closed, _socket)) =
-        (Client::new(connector()), server().await, closed_port());
+    let client = Client::new(connector());
+    let url = server().await;
+    let (closed, _socket) = closed_port();
     let text = post(&client, &format!("{url}/307?/")).await.expect("a response");
     assert!(text.starts_with("307 POST") && text.contains(r#""user-agent": "catga/"#), "{text}");
     assert!(matches!(post(&client, &closed).await, Err(Error::NotSent(_))));

@@ -217,10 +217,10 @@ pub(crate) fn shared_secret() -> Kind<String> {
 
 /// A secret that counts as unset if its variable is blank.
 pub(crate) fn connection() -> Kind<String> {
-    Kind::new(ValueKind::Connection, |from, name| match from.is_set(name) {
-        true => from.secret(name),
-        false => Ok(None),
-    })
+    Kind::new(
+        ValueKind::Connection,
+        |from, name| if from.is_set(name) { from.secret(name) } else { Ok(None) },
+    )
 }
 
 pub(crate) fn switch() -> Kind<bool> {

@@ -42,7 +42,8 @@ type CheckSection = fn(&mut SettingReader<'_>, &SettingKey) -> Vec<String>;
 impl Loader {
     /// Sets a setting, such as `limits.deadline`. The value has the same text form as in a variable.
     pub fn set(mut self, path: &str, value: impl fmt::Display) -> Self {
-        let (key, value) = (SettingKey::parse(path), Value::Text(value.to_string()));
+        let key = SettingKey::parse(path);
+        let value = Value::Text(value.to_string());
         self.values.retain(|entry| entry.key != key);
         self.values.push(SourceEntry { key, value, origin: Origin::Code, is_alias: false });
         self
@@ -171,7 +172,8 @@ impl Loader {
         if !faults.is_empty() {
             return Err(ConfigError { faults });
         }
-        let (framework, variables) = (Arc::new(framework), Environment::from_iter(effective));
+        let framework = Arc::new(framework);
+        let variables = Environment::from_iter(effective);
         Ok(Config { file, entries, sections: own, framework, variables, listing, warnings })
     }
 
@@ -226,10 +228,12 @@ fn load_setting(
     variables: &mut Vec<(String, OsString)>,
 ) {
     // The origin is stored under the path. A path without a dot could collide with a variable of the program.
-    let (name, path) = (setting.variable(), Some(setting.path()).filter(|it| it.contains('.')));
+    let name = setting.variable();
+    let path = Some(setting.path()).filter(|it| it.contains('.'));
     variables.retain(|(other, _)| other != name && Some(other.as_str()) != path);
     let Some(found) = reader.setting(setting.declaration) else { return };
-    let (text, origin) = (found.entry.value.text(), &found.entry.origin);
+    let text = found.entry.value.text();
+    let origin = &found.entry.origin;
     if let Some(expected) = setting.set(&one_variable(name, &text), origin.clone()) {
         reader.invalid(&found, expected);
     }

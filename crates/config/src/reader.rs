@@ -31,13 +31,16 @@ pub(crate) struct FoundValue {
 
 impl<'a> SettingReader<'a> {
     pub(crate) fn new(entries: &'a [SourceEntry]) -> Self {
-        let (known, unread, untyped) = (Vec::new(), Vec::new(), UntypedValues::default());
+        let known = Vec::new();
+        let unread = Vec::new();
+        let untyped = UntypedValues::default();
         Self { entries, known, unread, listing: Vec::new(), faults: Vec::new(), untyped }
     }
 
     /// Returns the value of a framework setting, if it follows the rules of its kind.
     pub(crate) fn setting(&mut self, setting: &Declaration) -> Option<FoundValue> {
-        let (key, kind) = (SettingKey::parse(setting.path), setting.kind);
+        let key = SettingKey::parse(setting.path);
+        let kind = setting.kind;
         let rules = LookupRules {
             is_secret: kind.is_secret(),
             may_be_file: kind.is_secret(),
@@ -45,7 +48,8 @@ impl<'a> SettingReader<'a> {
         };
         let Some(mut found) = self.find(&key, rules) else {
             let value = (!setting.default.is_empty()).then(|| setting.default.to_owned());
-            let (path, overridden) = (key.to_string(), Vec::new());
+            let path = key.to_string();
+            let overridden = Vec::new();
             self.listing.push(ListedSetting { path, value, origin: None, overridden });
             return None;
         };
@@ -72,9 +76,12 @@ impl<'a> SettingReader<'a> {
         let file_key = rules.may_be_file.then(|| key.of_file());
         let is_file = |entry: &SourceEntry| Some(&entry.key) == file_key.as_ref();
         self.known.extend([key.clone()].into_iter().chain(file_key.clone()));
-        let counts = |entry: &&SourceEntry| match entry.key == *key {
-            true => rules.keeps_blank || !entry.is_blank_variable(),
-            false => is_file(entry) && !entry.is_blank_variable(),
+        let counts = |entry: &&SourceEntry| {
+            if entry.key == *key {
+                rules.keeps_blank || !entry.is_blank_variable()
+            } else {
+                is_file(entry) && !entry.is_blank_variable()
+            }
         };
         let mut all = Vec::<&SourceEntry>::new();
         for entry in self.entries.iter().filter(counts) {
@@ -84,7 +91,8 @@ impl<'a> SettingReader<'a> {
         let (rivals, overridden): (Vec<&SourceEntry>, _) =
             others.iter().copied().partition(|other| other.origin.rank() == first.origin.rank());
         for rival in rivals.iter().filter(|it| it.key != first.key || it.value != first.value) {
-            let (first, rival) = (&first.origin, &rival.origin);
+            let first = &first.origin;
+            let rival = &rival.origin;
             self.faults
                 .push(format!("{first} and {rival} give `{key}` different values; remove one"));
         }
@@ -122,9 +130,10 @@ impl<'a> SettingReader<'a> {
 
     pub(crate) fn invalid(&mut self, found: &FoundValue, why: impl fmt::Display) {
         let SourceEntry { key, value, origin, .. } = &found.entry;
-        self.faults.push(match found.is_hidden {
-            true => format!("{origin}: `{key}` is invalid: {why}"),
-            false => format!("{origin}: `{key}` is `{}`: {why}", trimmed(&value.text())),
+        self.faults.push(if found.is_hidden {
+            format!("{origin}: `{key}` is invalid: {why}")
+        } else {
+            format!("{origin}: `{key}` is `{}`: {why}", trimmed(&value.text()))
         });
     }
 
@@ -137,8 +146,10 @@ impl<'a> SettingReader<'a> {
             }
             let is_near = |section: &SettingKey| section.root().distance(&key.root()) <= 1;
             if key.names.len() > 1 && sections.is_some_and(|all| !all.iter().any(is_near)) {
-                let (path, origin) = (key.to_string(), Some(origin.clone()));
-                let (value, overridden) = (Some(HIDDEN.to_owned()), Vec::new());
+                let path = key.to_string();
+                let origin = Some(origin.clone());
+                let value = Some(HIDDEN.to_owned());
+                let overridden = Vec::new();
                 self.listing.push(ListedSetting { path, value, origin, overridden });
                 continue;
             }

@@ -48,11 +48,10 @@ pub(crate) fn load_variable(setting: &mut dyn Loadable, variables: &Environment)
 impl<T> Loadable for Setting<T> {
     fn set(&mut self, variables: &Environment, origin: Origin) -> Option<&'static str> {
         (self.any.origin, self.any.is_set) = (Some(origin), variables.is_set(self.variable()));
-        self.value = match self.declaration.is_protection && !self.is_set {
-            true => {
-                Err(self.error("it is blank, so its protection would be off: set it, or remove it"))
-            }
-            false => (self.parse)(variables, self.variable()),
+        self.value = if self.declaration.is_protection && !self.is_set {
+            Err(self.error("it is blank, so its protection would be off: set it, or remove it"))
+        } else {
+            (self.parse)(variables, self.variable())
         };
         if self.declaration.kind == ValueKind::NumberOrAge {
             let text = variables.text(self.variable()).unwrap_or_default();
@@ -144,10 +143,7 @@ pub fn with_origins(text: impl fmt::Display, settings: &[&AnySetting]) -> String
     let mut origins: Vec<_> =
         settings.iter().filter_map(|it| it.origin()).map(Origin::to_string).collect();
     origins.dedup();
-    match origins.is_empty() {
-        true => text.to_string(),
-        false => format!("{text} ({})", origins.join(", ")),
-    }
+    if origins.is_empty() { text.to_string() } else { format!("{text} ({})", origins.join(", ")) }
 }
 
 impl<T> Deref for Setting<T> {

@@ -23,7 +23,8 @@ fn the_environment_overrides_the_file_and_the_file_the_code() {
     let loader = loader("[http]\nport = 2\nbind = '::'", &[("PORT", "3"), ("BIND", " ")]);
     let config = loader.set("http.port", 1).set("node.name", "a").load().expect("valid");
     for settings in [&**config.framework(), &SETTINGS.read(config.variables())] {
-        let (http, name) = (&settings.http, &settings.node.name);
+        let http = &settings.http;
+        let name = &settings.node.name;
         assert_eq!((http.port.get(), http.bind.get()), (Ok(Some(3)), Ok("::".parse().ok())));
         assert_eq!(http.bind.origin(), Some(&Origin::File("catga.toml".into(), 3)));
         assert_eq!((name.get(), name.origin()), (Ok(Some("a".into())), Some(&Origin::Code)));

@@ -43,7 +43,8 @@ pub(crate) fn entries(
         let Some(key) = alias.or_else(|| nested(name, sections)) else { continue };
         match value.to_str() {
             Some(text) => {
-                let (value, origin) = (Value::Text(text.into()), Origin::Variable(name.clone()));
+                let value = Value::Text(text.into());
+                let origin = Origin::Variable(name.clone());
                 entries.push(SourceEntry { key, value, origin, is_alias });
             }
             None => faults.push(format!("{name}: the value is not Unicode; write it in UTF-8")),
@@ -131,8 +132,8 @@ struct Spellings {
 
 impl Spellings {
     fn of((key, variable): (SettingKey, String)) -> Self {
-        let (folded_key, folded_variable) =
-            (folded_name(&key.names.concat()), folded_name(&variable));
+        let folded_key = folded_name(&key.names.concat());
+        let folded_variable = folded_name(&variable);
         // `POSTGRES_CONNECTION` may belong to the program, but without `Journal__In` the orders stay on the local disk.
         let is_ours = !variable.contains("__") || folded_variable.starts_with("journal");
         // Shorter names are close to those of other programs, as `CLUSTER_ID` is to `CLUSTER_IP`.

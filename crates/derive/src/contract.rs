@@ -46,10 +46,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         }
     }
     let text = name.to_string();
-    let list = match offered.is_empty() {
-        true => quote!(_list),
-        false => quote!(list),
-    };
+    let list = if offered.is_empty() { quote!(_list) } else { quote!(list) };
     quote! {
         #errors
         #(#attrs)*

@@ -48,7 +48,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         None => quote!(#root::RejectionKind::Conflict),
     };
     let listed = rejections.iter().map(|rejection| {
-        let (code, kind) = (&rejection.code, kind(rejection));
+        let code = &rejection.code;
+        let kind = kind(rejection);
         quote!((#code, #kind))
     });
     let kinds = rejections.iter().any(|rejection| rejection.kind.is_some()).then(|| {

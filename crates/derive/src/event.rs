@@ -138,7 +138,8 @@ fn kinds_of(
     let Data::Struct(data) = &item.data else { return None };
     let describe = |wanted: &Member| {
         let (_, field) = data.fields.members().zip(&data.fields).find(|(it, _)| it == wanted)?;
-        let (name, ty) = (text(wanted), &field.ty);
+        let name = text(wanted);
+        let ty = &field.ty;
         let name = name.trim_start_matches("r#");
         Some(quote!((#name, #root::__private::KindOf::<#ty>::get())))
     };

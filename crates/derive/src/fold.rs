@@ -70,7 +70,8 @@ pub(crate) fn steps(block: &ItemImpl, fold: FoldKind, errors: &mut Errors) -> Ve
         };
         let same = |other: &&FoldMethod| same_tokens(&other.event, &step.event);
         if let Some(other) = steps.iter().find(same) {
-            let (first, second) = (&other.method, &step.method);
+            let first = &other.method;
+            let second = &step.method;
             errors.on(
                 &step.event,
                 format!("`{first}` and `{second}` both fold this event: keep one of them"),
@@ -161,9 +162,10 @@ fn step(
     let constructs = signature.receiver().is_none();
     fine &= check_receiver(method, fold, errors);
     fine = fine
-        && match fold.returns_rows {
-            true => check_rows(method, errors),
-            false => check_output(block, method, constructs, errors),
+        && if fold.returns_rows {
+            check_rows(method, errors)
+        } else {
+            check_output(block, method, constructs, errors)
         };
     fine.then(|| FoldMethod {
         method: name.clone(),

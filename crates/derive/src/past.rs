@@ -14,7 +14,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         Err(error) => return error.to_compile_error(),
     };
     let mut errors = Errors::default();
-    let (mut name, mut number): (Option<LitStr>, Option<LitInt>) = (None, None);
+    let mut name: Option<LitStr> = None;
+    let mut number: Option<LitInt> = None;
     let mut format: Option<Type> = None;
     let mut retired = Vec::new();
     let mut attribute = Options::new("past", &["name", "version", "format", "retired"]);

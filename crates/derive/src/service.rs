@@ -45,7 +45,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let Some(name) = block::self_name(&item, &mut errors) else {
         return quote!(#item #errors);
     };
-    let (service, braces) = ((*item.self_ty).clone(), item.brace_token.span.join());
+    let service = (*item.self_ty).clone();
+    let braces = item.brace_token.span.join();
     let block = Block { root, service, name, generics: item.generics.clone(), braces };
     let (handlers, subscribers) = methods(&block, &mut item, &mut errors);
 

@@ -134,7 +134,8 @@ mod tests {
                 .wrapping_add(1_442_695_040_888_963_407);
             (random >> 33) % below
         };
-        let (mut queue, mut model) = (ChunkedQueue::default(), VecDeque::new());
+        let mut queue = ChunkedQueue::default();
+        let mut model = VecDeque::new();
         let mut copies = Vec::new();
         let mut newest = 0;
         for step in 0..steps {
@@ -198,7 +199,8 @@ mod tests {
 
     #[test]
     fn a_queue_of_constant_length_survives_insertions_before_its_last_element() {
-        let (mut queue, mut model) = (ChunkedQueue::default(), VecDeque::from([u64::MAX]));
+        let mut queue = ChunkedQueue::default();
+        let mut model = VecDeque::from([u64::MAX]);
         queue.push_back(u64::MAX);
         for key in 0..5 * CHUNK as u64 {
             queue.insert(queue.search(&key, |it| *it).expect_err("it is new"), key);

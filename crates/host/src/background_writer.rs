@@ -195,12 +195,14 @@ impl<W: Write> Output<W> {
         if self.missing == 0 {
             return;
         }
-        let (missing, end) = (self.missing, if self.is_within_line { "\n" } else { "" });
+        let missing = self.missing;
+        let end = if self.is_within_line { "\n" } else { "" };
         let message =
             format!("{missing} lines are missing here: writing them failed or took too long");
-        let report = match self.is_json {
-            true => format!("{end}{{\"level\":\"WARN\",\"message\":\"{message}\"}}\n"),
-            false => format!("{end}WARN {message}\n"),
+        let report = if self.is_json {
+            format!("{end}{{\"level\":\"WARN\",\"message\":\"{message}\"}}\n")
+        } else {
+            format!("{end}WARN {message}\n")
         };
         if self.write_some(report.as_bytes()) == report.len() {
             self.missing = 0;
@@ -285,7 +287,8 @@ mod tests {
         assert!(BackgroundWriter::lost_lines() >= 1024, "they count while the stream is blocked");
         drop(log);
 
-        let (mut kept, mut missing) = (0, 0);
+        let mut kept = 0;
+        let mut missing = 0;
         for line in BufReader::new(reader).lines().map(|line| line.expect("read")) {
             match line.strip_prefix("WARN ").and_then(|report| report.split(' ').next()) {
                 Some(count) => missing += count.parse::<u64>().expect("a number"),

@@ -22,7 +22,8 @@ pub(crate) fn executable_hash() -> Option<u64> {
 }
 
 fn hash_all(mut file: impl Read) -> io::Result<u64> {
-    let (mut hasher, mut buffer) = (Xxh3::new(), vec![0_u8; 256 << 10]);
+    let mut hasher = Xxh3::new();
+    let mut buffer = vec![0_u8; 256 << 10];
     loop {
         match file.read(&mut buffer) {
             Ok(0) => return Ok(hasher.digest()),

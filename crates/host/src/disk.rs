@@ -209,7 +209,8 @@ mod tests {
         Disk.create_dir(&deep).await.expect("is there already");
         #[cfg(unix)]
         assert_eq!(std::os::unix::fs::MetadataExt::mode(&deep.metadata().expect("there")) & 0o7, 0);
-        let (one, two) = (deep.join("one"), deep.join("two"));
+        let one = deep.join("one");
+        let two = deep.join("two");
         let file = Disk.open(&one, Open::Create).expect("new");
         assert_eq!(
             Disk.open(&one, Open::Create).expect_err("is there").kind(),

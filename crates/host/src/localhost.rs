@@ -18,7 +18,8 @@ pub const PORT_TAKEN: &str = "another program listens there";
 /// When it cannot listen on `address` itself.
 pub async fn listen_with_localhost(host: &dyn Host, address: SocketAddr) -> io::Result<Listener> {
     let mut listener = host.listen(address).await?;
-    let (ip, port) = (address.ip(), listener.local_addr()?.port());
+    let ip = address.ip();
+    let port = listener.local_addr()?.port();
     if !ip.is_loopback() && !ip.is_unspecified() {
         return Ok(listener);
     }
@@ -57,9 +58,10 @@ struct TwoListeners {
 
 impl Accept for TwoListeners {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Connection, SocketAddr)>> {
-        let (one, other) = match self.second_first.fetch_xor(true, Ordering::Relaxed) {
-            true => (&self.second, &self.first),
-            false => (&self.first, &self.second),
+        let (one, other) = if self.second_first.fetch_xor(true, Ordering::Relaxed) {
+            (&self.second, &self.first)
+        } else {
+            (&self.first, &self.second)
         };
         Box::pin(async move {
             tokio::select! {

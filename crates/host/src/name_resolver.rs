@@ -127,7 +127,8 @@ mod tests {
         for _ in 0..100 {
             drop(HANGS.look_up("node1").expect("there is room"));
         }
-        let (one, two) = (HANGS.look_up("node1"), HANGS.look_up("node1"));
+        let one = HANGS.look_up("node1");
+        let two = HANGS.look_up("node1");
         assert_eq!(HANGS.waiting.lock()[0].1.len(), 2, "dropped callers are removed");
         drop(silent);
         for found in [one, two] {

@@ -85,9 +85,10 @@ pub fn private_key_in(pem: &[u8], from: impl Display) -> Result<PrivateKeyDer<'s
     let text = decode(pem, &from)?;
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
         // The headers of a key that is encrypted in the old way are not Base64.
-        match matches!(error, Error::NoItemsFound) || text.contains("4,ENCRYPTED") {
-            true => format!("{from} holds no private key in PEM format, or an encrypted one"),
-            false => damaged(&from, &error),
+        if matches!(error, Error::NoItemsFound) || text.contains("4,ENCRYPTED") {
+            format!("{from} holds no private key in PEM format, or an encrypted one")
+        } else {
+            damaged(&from, &error)
         }
     })
 }

@@ -26,11 +26,10 @@ impl StopSignals {
     /// # Panics
     /// Outside a tokio runtime that has I/O.
     pub fn listen() -> io::Result<Self> {
-        let (terminate, interrupt) = (SignalKind::terminate(), SignalKind::interrupt());
-        let hangup = match ignores(SignalKind::hangup()) {
-            true => None,
-            false => Some(signal(SignalKind::hangup())?),
-        };
+        let terminate = SignalKind::terminate();
+        let interrupt = SignalKind::interrupt();
+        let hangup =
+            if ignores(SignalKind::hangup()) { None } else { Some(signal(SignalKind::hangup())?) };
         Ok(Self { terminate: signal(terminate)?, interrupt: signal(interrupt)?, hangup })
     }
 

@@ -287,7 +287,9 @@ mod tests {
         let address = listener.local_addr().expect("it listens").to_string();
         let (sent, mut names) = tokio::sync::mpsc::unbounded_channel();
         for _ in 0..2 {
-            let (there, address, sent) = (thread.clone(), address.clone(), sent.clone());
+            let there = thread.clone();
+            let address = address.clone();
+            let sent = sent.clone();
             let task = async move {
                 there.connect(&address).await.expect("the listener is open");
                 there.sleep(Duration::from_millis(1)).await;

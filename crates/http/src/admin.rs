@@ -111,7 +111,8 @@ pub(crate) fn routers(
     let router = |groups| {
         let mut router = Router::new();
         for route in each(groups) {
-            let (operation, state) = (&route.0, Arc::clone(&state));
+            let operation = &route.0;
+            let state = Arc::clone(&state);
             let handler =
                 Handler::new(move |it| Box::pin(request::serve(route, state.clone(), it)));
             router = router.route(operation.path, gate::guarded(handler, operation, &guard));

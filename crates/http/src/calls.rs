@@ -121,7 +121,8 @@ impl HttpCalls {
         if let Some(nodes) = self.nodes.get() {
             return Ok(nodes.clone());
         }
-        let (urls, authorization) = (self.urls.clone()?, self.authorization.clone()?);
+        let urls = self.urls.clone()?;
+        let authorization = self.authorization.clone()?;
         let connector = Connector::new(host.clone()).proxies(self.proxies.clone());
         #[cfg(feature = "tls-client")]
         let connector = self.tls(&urls)?.into_iter().fold(connector, Connector::tls);

@@ -130,7 +130,8 @@ impl Connections {
         limits.multiplexed_max = limits.multiplexed_max.min(Semaphore::MAX_PERMITS);
         let multiplexed = Semaphore::new(limits.multiplexed_max);
         let shared = Arc::new(Shared { host, limits, limiter, multiplexed, spare_app });
-        let (accept_error_logged, draining) = (LogInterval::default(), watch::Sender::new(false));
+        let accept_error_logged = LogInterval::default();
+        let draining = watch::Sender::new(false);
         Self { shared, app, tls: None, drain: DrainState::default(), accept_error_logged, draining }
     }
 
@@ -205,7 +206,8 @@ impl Connections {
     fn serve(&self, connection: Connection, peer: SocketAddr) {
         // Without a permit the connection closes at once.
         let Some(mut permit) = self.shared.limiter.acquire(self.shared.host.now()) else { return };
-        let (shared, tls) = (self.shared.clone(), self.tls.clone());
+        let shared = self.shared.clone();
+        let tls = self.tls.clone();
         let mut app = if permit.is_spare { &shared.spare_app } else { &self.app }.clone();
         let mut draining = self.draining.subscribe();
         let drain = self.drain.clone();
@@ -250,9 +252,10 @@ impl Connections {
                 draining: &mut draining,
             };
             // Boxed, so that a connection has the memory of one version only.
-            let ended = match is_http2 {
-                true => Box::pin(http2::serve(open)).await,
-                false => Box::pin(http1::serve(open)).await,
+            let ended = if is_http2 {
+                Box::pin(http2::serve(open)).await
+            } else {
+                Box::pin(http1::serve(open)).await
             };
             if let Err(error) = ended {
                 tracing::debug!(%error, "a connection failed");

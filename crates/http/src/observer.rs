@@ -194,7 +194,8 @@ impl RouteMetrics {
         let Some(monitor) = self.observer.monitor.get() else { return };
         let (code, text) = response.extensions().get().and_then(Problem::cause).unzip();
         let code = code.unwrap_or(response.status().as_str()).to_owned();
-        let (text, at_ms) = (text.map(str::to_owned), monitor.node().host().wall_ms());
+        let text = text.map(str::to_owned);
+        let at_ms = monitor.node().host().wall_ms();
         let route = format!("{} {}", self.labels.method, self.labels.route);
         monitor.note_failure(&route, FailedRequest { code, text, at_ms, took, trace });
     }

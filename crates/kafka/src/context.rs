@@ -95,7 +95,8 @@ impl ClientContext for Context {
         match error.rdkafka_error_code() {
             Some(RDKafkaErrorCode::AllBrokersDown) => heard.outages += 1,
             Some(RDKafkaErrorCode::Authentication) => {
-                (heard.is_login_refused, heard.cause) = (true, Some(reason.to_owned()));
+                heard.is_login_refused = true;
+                heard.cause = Some(reason.to_owned());
             }
             _ => {}
         }
@@ -105,7 +106,8 @@ impl ClientContext for Context {
         let partitions = statistics.topics.into_values().flat_map(|topic| topic.partitions);
         let positions = partitions.map(|(number, it)| (number, it.next_offset)).collect();
         let mut heard = self.heard.lock();
-        (heard.events, heard.positions) = (heard.events + 1, positions);
+        heard.events = heard.events + 1;
+        heard.positions = positions;
     }
 
     fn generate_oauth_token(&self, _: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {

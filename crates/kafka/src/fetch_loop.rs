@@ -96,7 +96,8 @@ pub(crate) fn run(
         Err(error) => return tracing::warn!(error, "cannot create a consumer for Kafka"),
     };
     context.get_or_init(|| Context::clone(consumer.context()));
-    let (topic, mut partitions) = (&*connector.topic, BTreeMap::<i32, Partition>::new());
+    let topic = &*connector.topic;
+    let mut partitions = BTreeMap::<i32, Partition>::new();
     loop {
         let number = match requests.recv_timeout(SERVE_INTERVAL) {
             Ok(Request::Assign(number, offset)) => {
@@ -153,7 +154,8 @@ impl Partition {
 
     /// Stops fetching.
     fn release(&mut self, consumer: &Consumer, (topic, number): (&str, i32)) -> KafkaResult<()> {
-        (self.doubts, self.reader) = (None, None);
+        self.doubts = None;
+        self.reader = None;
         if let Some(queue) = &self.queue {
             consumer.incremental_unassign(&list(topic, number, 0)?)?;
             while queue.poll(Duration::ZERO).is_some() {}

@@ -47,7 +47,8 @@ impl Fetchers {
             Some(fetcher) => fetcher,
             None => {
                 let (requests, received) = mpsc::channel();
-                let (group, own) = (topic.group_name().to_owned(), requests.clone());
+                let group = topic.group_name().to_owned();
+                let own = requests.clone();
                 let context = Arc::new(OnceLock::new());
                 let shared = Arc::clone(&context);
                 Connector::spawn("kafka-fetch", &topic.cluster, &topic.name, move |connector| {
@@ -80,7 +81,8 @@ impl Drop for Fetcher {
 impl Claim {
     /// Forgets what was fetched, and fetches from `offset` on.
     pub(crate) fn seek(&mut self, offset: u64) {
-        (self.fetched, self.asked) = (VecDeque::new(), None);
+        self.fetched = VecDeque::new();
+        self.asked = None;
         self.fetcher.request(Request::Assign(self.partition, offset));
     }
 
@@ -99,7 +101,8 @@ impl Claim {
                 self.retire();
                 vec![Fetched::Failed(stopped().to_string())]
             });
-            (self.fetched, self.asked) = (fetched.into(), None);
+            self.fetched = fetched.into();
+            self.asked = None;
         }
     }
 

@@ -52,8 +52,8 @@ struct Committer {
 
 impl Group {
     pub(crate) fn start(topic: &KafkaTopic) -> Result<Self, Unavailable> {
-        let ((stop, stopped), uncommitted) =
-            (mpsc::sync_channel(0), Arc::<Mutex<Offsets>>::default());
+        let (stop, stopped) = mpsc::sync_channel(0);
+        let uncommitted = Arc::<Mutex<Offsets>>::default();
         let name = topic.group_name().to_owned();
         let is_chosen = topic.group.is_some() || topic.start == Some(Start::Group);
         let group = Self { uncommitted: uncommitted.clone(), _stop: stop };
@@ -71,7 +71,9 @@ impl Group {
 
 impl Committer {
     fn run(mut self, uncommitted: &Mutex<Offsets>, stopped: &mpsc::Receiver<()>) {
-        let (mut offsets, mut is_failing, mut is_last) = (Offsets::new(), false, false);
+        let mut offsets = Offsets::new();
+        let mut is_failing = false;
+        let mut is_last = false;
         while !is_last {
             let wait = if is_failing { RETRY_INTERVAL } else { COMMIT_INTERVAL };
             is_last = stopped.recv_timeout(wait) != Err(RecvTimeoutError::Timeout);
@@ -82,12 +84,14 @@ impl Committer {
                 continue;
             }
             let Err(error) = self.commit(&mut offsets) else {
-                (offsets, is_failing) = (Offsets::new(), false);
+                offsets = Offsets::new();
+                is_failing = false;
                 continue;
             };
             self.consumer = None;
             if !std::mem::replace(&mut is_failing, true) {
-                let (group, topic) = (&self.name, &self.connector.topic);
+                let group = &self.name;
+                let topic = &self.connector.topic;
                 tracing::warn!(
                     group,
                     topic,
@@ -107,7 +111,8 @@ impl Committer {
             serve(consumer);
             consumer.context().explain(error)
         };
-        let (group, topic) = (&self.name, &*self.connector.topic);
+        let group = &self.name;
+        let topic = &*self.connector.topic;
         let stored = stored(consumer, topic, offsets.keys().copied()).map_err(failed)?;
         for (partition, other) in stored.iter().filter(|(_, it)| !it.is_ours) {
             // Its consumer may be stopped for now, and would then skip records, or repeat them.
@@ -148,14 +153,16 @@ pub(crate) fn stored(
     topic: &str,
     partitions: impl Iterator<Item = i32>,
 ) -> KafkaResult<BTreeMap<i32, Stored>> {
-    let (mut asked, mut all) = (TopicPartitionList::new(), BTreeMap::new());
+    let mut asked = TopicPartitionList::new();
+    let mut all = BTreeMap::new();
     for partition in partitions {
         asked.add_partition(topic, partition);
     }
     for element in consumer.committed_offsets(asked, TIMEOUT)?.elements() {
         element.error()?;
         if let Offset::Offset(offset) = element.offset() {
-            let (offset, is_ours) = (offset.unsigned_abs(), element.metadata() == OURS);
+            let offset = offset.unsigned_abs();
+            let is_ours = element.metadata() == OURS;
             all.insert(element.partition(), Stored { offset, is_ours });
         }
     }

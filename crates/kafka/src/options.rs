@@ -206,9 +206,10 @@ fn parse_brokers(text: &str) -> Result<Vec<String>, &'static str> {
             None => (address, DEFAULT_PORT),
         };
         let is_name = !host.is_empty() && !host.contains(['@', '/']);
-        match is_name && port != 0 && (host.starts_with('[') || !host.contains(':')) {
-            true => Ok(format!("{host}:{port}")),
-            false => Err("a broker must be `host:port`, such as `kafka:9092`"),
+        if is_name && port != 0 && (host.starts_with('[') || !host.contains(':')) {
+            Ok(format!("{host}:{port}"))
+        } else {
+            Err("a broker must be `host:port`, such as `kafka:9092`")
         }
     });
     let brokers = brokers.collect::<Result<Vec<_>, _>>()?;

@@ -57,9 +57,10 @@ pub(crate) fn compare(bookmark: Bookmark, offset: u64, proof: u64) -> Comparison
         (None, None) => u64::MAX,
         (Some(_), _) => HASH,
     };
-    match witness(bookmark) == Some(offset) && bookmark.proof & bits == proof & bits {
-        true => Comparison::Same,
-        false => Comparison::Different,
+    if witness(bookmark) == Some(offset) && bookmark.proof & bits == proof & bits {
+        Comparison::Same
+    } else {
+        Comparison::Different
     }
 }
 

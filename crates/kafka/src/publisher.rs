@@ -65,8 +65,8 @@ impl TopicPublisher {
 
     /// The record gets the current time, since the topic's retention would remove an old event at once.
     async fn produce(&self, message: &BrokerMessage) -> PublishResult {
-        let (producer, limit) =
-            (self.producer.as_ref().ok_or_else(stopped)?, self.message_bytes_max);
+        let producer = self.producer.as_ref().ok_or_else(stopped)?;
+        let limit = self.message_bytes_max;
         let key = message.key.as_deref().map(catga_broker::bytes_of);
         let mut bytes = key.as_ref().map_or(0, Vec::len) + message.body.len();
         let mut headers = OwnedHeaders::new();

@@ -55,7 +55,9 @@ impl PartitionReader {
     ) -> Result<Readings, Unavailable> {
         let surveyor = topic.surveyor()?;
         let offsets = surveyor.fresh().await?.offsets(number)?;
-        let (first, end, name) = (offsets.start, offsets.end, name(topic, number));
+        let first = offsets.start;
+        let end = offsets.end;
+        let name = name(topic, number);
         let skip_to = topic.first_offsets.get(&number).copied().unwrap_or_default();
         if from.offset > end {
             return Err(Unavailable::beyond_end(name, from.offset, end));
@@ -120,11 +122,13 @@ impl PartitionReader {
         if let Some(claim) = &mut self.claim {
             claim.seek(witness.unwrap_or(self.next.offset));
         }
-        (self.is_at_end, self.silent_since) = (false, None);
+        self.is_at_end = false;
+        self.silent_since = None;
     }
 
     fn take(&mut self, fetched: Fetched) -> Result<Option<Reading>, Unavailable> {
-        (self.is_at_end, self.silent_since) = (false, None);
+        self.is_at_end = false;
+        self.silent_since = None;
         match fetched {
             Fetched::Record { offset, proof, .. } if offset < self.next.offset => {
                 return self.compare(offset, proof);
@@ -197,7 +201,8 @@ impl PartitionReader {
     }
 
     fn failed(&self, why: &str) -> Unavailable {
-        let (partition, offset) = (self.number, self.next.offset);
+        let partition = self.number;
+        let offset = self.next.offset;
         Unavailable::new(format!("cannot read partition {partition} at offset {offset}: {why}"))
     }
 }

@@ -27,7 +27,8 @@ impl Start {
 
 /// The offsets of `count` partitions, with zero for those that the group lacks. Blocks.
 fn of_group(connector: &Connector, name: &str, count: usize) -> Result<Vec<u64>, String> {
-    let (consumer, numbers) = (group::consumer(connector, name)?, (0..).take(count));
+    let consumer = group::consumer(connector, name)?;
+    let numbers = (0..).take(count);
     let stored = group::stored(&consumer, &connector.topic, numbers.clone())
         .map_err(|error| format!("cannot read the offsets of the group `{name}`: {error}"))?;
     // With a misspelt name, all records would run again.

@@ -54,7 +54,8 @@ impl Survey {
 
 impl Surveyor {
     pub(crate) fn start(topic: &KafkaTopic) -> Result<Self, Unavailable> {
-        let ((wake, woken), (surveys, latest)) = (mpsc::sync_channel(1), watch::channel(None));
+        let (wake, woken) = mpsc::sync_channel(1);
+        let (surveys, latest) = watch::channel(None);
         Connector::spawn("kafka-survey", &topic.cluster, &topic.name, move |connector| {
             let mut consumer = None;
             while woken.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Disconnected) {
@@ -78,7 +79,8 @@ impl Surveyor {
 
     /// Waits for a new survey.
     pub(crate) async fn fresh(&self) -> Result<Arc<Survey>, Unavailable> {
-        let (asked, mut latest) = (Instant::now(), self.latest.clone());
+        let asked = Instant::now();
+        let mut latest = self.latest.clone();
         let _ = self.wake.try_send(());
         let fresh = latest.wait_for(|survey| survey.as_ref().is_some_and(|it| it.at >= asked));
         fresh.await.ok().and_then(|survey| survey.clone()).ok_or_else(stopped)
@@ -135,6 +137,7 @@ fn offsets(consumer: &Consumer, topic: &str, numbers: &[i32]) -> Result<Vec<Rang
         });
         offsets.collect()
     };
-    let (firsts, ends) = (list(Offset::Beginning)?, list(Offset::End)?);
+    let firsts = list(Offset::Beginning)?;
+    let ends = list(Offset::End)?;
     Ok(firsts.into_iter().zip(ends).map(|(first, end)| first..end).collect())
 }

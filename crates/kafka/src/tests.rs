@@ -68,7 +68,8 @@ async fn send(topic: &KafkaTopic, partitions: &[i32], body: &str) {
 
 /// Commits the offset 2 of the partitions 0 and 1 as another consumer.
 async fn commit(topic: &KafkaTopic) -> (BaseConsumer, TopicPartitionList) {
-    let (consumer, mut list) = (client::<BaseConsumer>(topic), TopicPartitionList::new());
+    let consumer = client::<BaseConsumer>(topic);
+    let mut list = TopicPartitionList::new();
     list.add_partition_range(&topic.name, 0, 1);
     list.set_all_offsets(Offset::Offset(2)).expect("an offset");
     // A new broker has no coordinator at first.
@@ -122,7 +123,8 @@ async fn any_broker_tells_where_a_new_inbox_begins() {
 async fn any_broker_keeps_the_offsets_of_a_former_consumer_until_the_inbox_reaches_them() {
     let (_mock, topic) = on_any_broker("former", 2).await;
     let topic = topic.group("former");
-    let ((former, list), inbox) = (commit(&topic).await, topic.for_inbox("in").expect("a topic"));
+    let (former, list) = commit(&topic).await;
+    let inbox = topic.for_inbox("in").expect("a topic");
     let stored = |partition| {
         let all = former.committed_offsets(list.clone(), TIMEOUT).expect("offsets");
         all.find_partition(&topic.name, partition).and_then(|it| it.offset().to_raw())

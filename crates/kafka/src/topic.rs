@@ -109,12 +109,13 @@ impl KafkaTopic {
             return Err("the name of its group must not be empty or contain a NUL".to_owned());
         }
         let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        match (1..=249).contains(&self.name.len()) && self.name.bytes().all(is_legal) {
-            true => Ok(()),
-            false => Err(format!(
+        if (1..=249).contains(&self.name.len()) && self.name.bytes().all(is_legal) {
+            Ok(())
+        } else {
+            Err(format!(
                 "the topic {:?} must be 1 to 249 letters, digits, `.`, `_` and `-`",
                 self.name
-            )),
+            ))
         }
     }
 }
@@ -181,7 +182,8 @@ impl Topic for KafkaTopic {
     }
 
     fn for_inbox(&self, name: &str) -> Option<Arc<dyn Topic>> {
-        let (inbox, clients) = (Some(name.to_owned()), Arc::default());
+        let inbox = Some(name.to_owned());
+        let clients = Arc::default();
         Some(Arc::new(Self { inbox, clients, ..self.clone() }))
     }
 

@@ -57,7 +57,8 @@ impl Location {
 
     /// Each command names its own concerns. Others in the URL are refused, since its author expects them to apply.
     fn check(&self) -> Result<(), String> {
-        let (url, database) = (&self.url, self.database());
+        let url = &self.url;
+        let database = self.database();
         let writes = url.write_concern.clone().unwrap_or_default();
         let is_weak = |level: &ReadConcernLevel| {
             !matches!(level, ReadConcernLevel::Majority | ReadConcernLevel::Linearizable)

@@ -54,7 +54,8 @@ impl Server {
         let started = Box::pin(self.start()).await;
         *database = started.as_ref().ok().map(|it| (it.clone(), Instant::now()));
         started.map_err(|error| {
-            let (location, why) = (&self.location, reason(&error));
+            let location = &self.location;
+let why = reason(&error);
             match *error.kind {
                 ErrorKind::DnsResolve { .. } => StoreError::Unavailable(format!(
                     "cannot find MongoDB at {location} ({why}): check the name in Mongo__Connection"
@@ -82,7 +83,8 @@ impl Server {
     async fn start(&self) -> mongodb::error::Result<Database> {
         let mut options = ClientOptions::parse(self.location.url.clone()).await?;
         // The log decides what to repeat: an error of a second attempt would hide that the first one may have counted.
-        (options.retry_writes, options.retry_reads) = (Some(false), Some(false));
+        options.retry_writes = Some(false);
+        options.retry_reads = Some(false);
         let selection = options.server_selection_timeout.filter(|it| !it.is_zero());
         let selection = selection.unwrap_or(SELECTION_TIMEOUT);
         options.server_selection_timeout = Some(selection.min(SELECTION_TIMEOUT));

@@ -25,7 +25,8 @@ pub(crate) fn prepare(options: &mut TlsOptions) -> Result<Vec<NamedTempFile>, St
 
 fn plain_copy(path: &mut PathBuf) -> Result<Option<NamedTempFile>, String> {
     let blocks = |text: &str| text.lines().filter(|line| line.starts_with("-----BEGIN ")).count();
-    let (plain, saved) = (pem::read(path)?, fs::read(&path).unwrap_or_default());
+    let plain = pem::read(path)?;
+    let saved = fs::read(&path).unwrap_or_default();
     if blocks(&plain) == blocks(&String::from_utf8_lossy(&saved)) {
         return Ok(None);
     }

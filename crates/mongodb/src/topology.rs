@@ -29,7 +29,8 @@ pub(crate) struct ReplicaSet {
 impl Topology {
     /// Returns the handler by which a new client updates this. Former clients are ignored from now on.
     pub(crate) fn handler(self: &Arc<Self>) -> EventHandler<SdamEvent> {
-        let (this, client) = (self.clone(), self.clients.fetch_add(1, Ordering::Relaxed) + 1);
+        let this = self.clone();
+        let client = self.clients.fetch_add(1, Ordering::Relaxed) + 1;
         self.losses.fetch_add(u64::from(client > 1), Ordering::Relaxed);
         EventHandler::callback(move |event| {
             let SdamEvent::TopologyDescriptionChanged(change) = event else { return };

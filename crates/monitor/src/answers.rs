@@ -68,12 +68,14 @@ pub(crate) fn on_own_clock(ms: u64, offset_ms: i64) -> u64 {
 
 /// Keeps the first `items` that fit into `bytes_left` as JSON, and returns the number of the others.
 pub(crate) fn fit<T: Serialize>(items: &mut Vec<T>, bytes_left: &mut usize) -> usize {
-    let (count, mut kept) = (items.len(), 0);
+    let count = items.len();
+    let mut kept = 0;
     while kept < count
         && let Ok(json) = serde_json::to_vec(&items[kept])
         && json.len() < *bytes_left
     {
-        (kept, *bytes_left) = (kept + 1, *bytes_left - json.len() - 1);
+        kept = kept + 1;
+        *bytes_left = *bytes_left - json.len() - 1;
     }
     items.truncate(kept);
     count - kept
@@ -99,7 +101,8 @@ pub(crate) fn known_items<'de, D: Deserializer<'de>, T: DeserializeOwned>(
 pub(crate) fn answered<T>(
     all: Vec<(NodeName, Result<T, Unanswered>)>,
 ) -> (Vec<T>, Vec<MissingNode>) {
-    let (mut answers, mut missing) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut missing = Vec::new();
     for (node, answer) in all {
         match answer {
             Ok(answer) => answers.push(answer),

@@ -111,7 +111,8 @@ impl Remembered {
     }
 
     pub(crate) fn note_start(&mut self, at_ms: u64, node: &str, build: Build) {
-        let (mut kind, mut parameters) = (ChangeKind::Started, Parameters::new());
+        let mut kind = ChangeKind::Started;
+        let mut parameters = Parameters::new();
         if let Some(before) = self.build.replace(build.clone()).filter(|it| *it != build) {
             kind = ChangeKind::Build;
             parameters.insert("build".into(), build.name_beside(&before));
@@ -141,7 +142,8 @@ impl Seen {
         now_ms: u64,
         remembered: &mut Remembered,
     ) {
-        let (own, is_first) = (status.node.as_str(), self.members.is_empty());
+        let own = status.node.as_str();
+        let is_first = self.members.is_empty();
         let members: BTreeMap<_, _> =
             status.members.iter().map(|it| (it.name.to_string(), it.has_vote)).collect();
         if let Some(leader) = status.leader.as_ref().map(ToString::to_string) {
@@ -192,7 +194,8 @@ impl Seen {
         now_ms: u64,
         remembered: &mut Remembered,
     ) {
-        let (own, mut before) = (status.node.as_str(), std::mem::take(&mut self.findings));
+        let own = status.node.as_str();
+        let mut before = std::mem::take(&mut self.findings);
         // These have changes of their own kinds.
         let noted =
             [FindingCode::Draining, FindingCode::MemberUnreachable].map(FindingCode::as_str);

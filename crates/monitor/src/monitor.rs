@@ -156,7 +156,8 @@ impl Monitor {
         question: Question,
         request: &R,
     ) -> Vec<(NodeName, Result<A, Unanswered>)> {
-        let (mut decoded, members) = (Vec::new(), self.node().cluster().status().members);
+        let mut decoded = Vec::new();
+        let members = self.node().cluster().status().members;
         for (member, answer, _) in self.ask_members(members, question, &encode(request)).await {
             decoded.push((member.name, answer.and_then(|bytes| decode(&bytes))));
         }
@@ -170,7 +171,8 @@ impl Monitor {
         question: Question,
         request: &Result<Bytes, Unanswered>,
     ) -> BoxFuture<'_, Vec<Answered>> {
-        let (node, own) = (self.node(), self.node().name());
+        let node = self.node();
+        let own = self.node().name();
         members.sort_by_key(|it| (it.name != own, !it.is_leader, !it.has_vote));
         members.truncate(ASKED_MAX);
         members.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));

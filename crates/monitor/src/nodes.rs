@@ -133,12 +133,14 @@ pub(crate) struct NodesCache(Mutex<Option<(Duration, Arc<ClusterNodes>)>>);
 
 impl NodesCache {
     pub(crate) async fn get(&self, monitor: &Monitor, recorder: &Recorder) -> Arc<ClusterNodes> {
-        let (mut cached, host) = (self.0.lock().await, monitor.node().host());
+        let mut cached = self.0.lock().await;
+        let host = monitor.node().host();
         let now = host.now();
         if let Some((_, nodes)) = cached.as_ref().filter(|(at, _)| now < *at + CACHED) {
             return Arc::clone(nodes);
         }
-        let (status, asked_ms) = (monitor.node().cluster().status(), host.wall_ms());
+        let status = monitor.node().cluster().status();
+        let asked_ms = host.wall_ms();
         let answers = monitor.ask_members(status.members.clone(), QUESTION, &encode(&())).await;
         let nodes =
             Arc::new(ClusterNodes::new((&status, &recorder.seen.lock()), asked_ms, answers));
@@ -150,7 +152,8 @@ impl NodesCache {
 /// Describes this node within the limit of the question. Findings get most of the space.
 pub(crate) fn own_answer(recorder: &Recorder) -> NodeAnswer {
     let Look { mut report, mut findings, .. } = recorder.look();
-    let (whole, mut left) = (QUESTION.bytes_max - FRAME_BYTES, QUESTION.bytes_max / 4);
+    let whole = QUESTION.bytes_max - FRAME_BYTES;
+    let mut left = QUESTION.bytes_max / 4;
     let rest = whole - left;
     let mut omitted = report.jobs.as_mut().map_or(0, |jobs| fit(&mut jobs.sagas, &mut left));
     omitted += report.jobs.as_mut().map_or(0, |jobs| fit(&mut jobs.backlogs, &mut left));
@@ -169,7 +172,8 @@ impl ClusterNodes {
     }
 
     fn new((status, seen): (&ClusterStatus, &Seen), now_ms: u64, answers: Vec<Answered>) -> Self {
-        let (mut nodes, mut findings) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut findings = Vec::new();
         for (MemberStatus { name, endpoint, has_vote, .. }, answer, at_ms) in answers {
             let answer = answer.and_then(|bytes| decode::<NodeAnswer>(&bytes));
             let missing = answer.as_ref().err().map(|why| MissingReason::from(*why));
@@ -185,8 +189,8 @@ impl ClusterNodes {
                     report.backup_current_ms.map(|at_ms| if at_ms == 0 { 0 } else { shift(at_ms) });
                 report
             });
-            let (unreachable_since_ms, name) =
-                (seen.unreachable_since(name.as_str()), name.to_string());
+            let unreachable_since_ms = seen.unreachable_since(name.as_str());
+            let name = name.to_string();
             nodes.push(Member {
                 name,
                 endpoint,

@@ -50,19 +50,22 @@ pub(crate) struct Look {
 impl Recorder {
     pub(crate) fn new(node: Node, server: ServerFacts) -> Arc<Self> {
         let first = Reading::of(node.name().as_str(), &node.metrics_text());
-        let (started_ms, last) = (node.host().wall_ms(), Mutex::new((first, node.host().now())));
+        let started_ms = node.host().wall_ms();
+        let last = Mutex::new((first, node.host().now()));
         let (saved, seen, requests, saving) = Default::default();
         Arc::new(Self { node, server, started_ms, saved, seen, requests, last, saving })
     }
 
     pub(crate) fn start(self: &Arc<Self>) -> Task {
-        let (host, weak) = (self.node.host(), Arc::downgrade(self));
+        let host = self.node.host();
+        let weak = Arc::downgrade(self);
         self.node.register_check(move || Some(weak.upgrade()?.requests.lock().findings()));
         host.spawn("monitor", Box::pin(keep_sampling(host.clone(), Arc::downgrade(self))))
     }
 
     pub(crate) async fn stop(self: &Arc<Self>) {
-        let (host, name) = (self.node.host(), self.node.name());
+        let host = self.node.host();
+        let name = self.node.name();
         self.sample(host.wall_ms(), &self.look(), &[]);
         if let Some(Saved { remembered, .. }) = &mut *self.saved.lock() {
             remembered.note(host.wall_ms(), ChangeKind::Stopped, name.as_str(), BTreeMap::new());
@@ -73,17 +76,21 @@ impl Recorder {
     }
 
     pub(crate) fn series(&self, query: &SeriesQuery) -> NodeSeries {
-        let (saved, unread) = (self.saved.lock(), Saved::default());
+        let saved = self.saved.lock();
+        let unread = Saved::default();
         let Saved { store, remembered } = saved.as_ref().unwrap_or(&unread);
         NodeSeries::new(store, &remembered.changes, query, self.node.host().wall_ms())
     }
 
     /// Describes the node, and notes what has changed since the last look.
     pub(crate) fn look(&self) -> Look {
-        let (node, metrics) = (&self.node, self.node.metrics_text());
-        let (status, health) = (node.cluster().status(), node.health());
+        let node = &self.node;
+        let metrics = self.node.metrics_text();
+        let status = node.cluster().status();
+        let health = node.health();
         let mut report = NodeReport::new(node, (&status, &metrics), &self.server);
-        (report.is_ready, report.started_ms) = (health.ready, self.started_ms);
+        report.is_ready = health.ready;
+        report.started_ms = self.started_ms;
         let mut findings =
             NodeFinding::all(status.node.as_str(), &health.findings, &mut report.omitted);
         findings.iter_mut().for_each(|it| self.requests.lock().complete(node, it));
@@ -93,7 +100,8 @@ impl Recorder {
 
     fn remember(&self, status: &ClusterStatus, findings: &[NodeFinding], report: &mut NodeReport) {
         if let Some(Saved { remembered, .. }) = &mut *self.saved.lock() {
-            let (mut seen, now_ms) = (self.seen.lock(), self.node.host().wall_ms());
+            let mut seen = self.seen.lock();
+            let now_ms = self.node.host().wall_ms();
             seen.compare_members(status, now_ms, remembered);
             seen.compare_links(status, now_ms, remembered);
             seen.compare_findings((status, findings), now_ms, remembered);
@@ -114,9 +122,11 @@ impl Recorder {
         for (importer, lag) in export_lags {
             reading.add(Metric::ExportLag, importer, "", *lag as f64);
         }
-        let (mut last, now) = (self.last.lock(), self.node.host().now());
+        let mut last = self.last.lock();
+        let now = self.node.host().now();
         if let Some(saved) = &mut *self.saved.lock() {
-            let (end_ms, length) = (self.node.host().wall_ms(), now.saturating_sub(last.1));
+            let end_ms = self.node.host().wall_ms();
+            let length = now.saturating_sub(last.1);
             let period = end_ms.saturating_sub(length.as_millis() as u64)..end_ms;
             let mut values = reading.since(&last.0);
             values.retain_mut(|it| self.requests.lock().count(it));
@@ -133,7 +143,8 @@ impl Recorder {
     fn judge_routes(&self, leads: [bool; 2]) -> bool {
         let Some(Saved { remembered, .. }) = &mut *self.saved.lock() else { return false };
         let Some(build) = remembered.build.clone() else { return false };
-        let (at_ms, mut all) = (self.node.host().wall_ms(), self.requests.lock());
+        let at_ms = self.node.host().wall_ms();
+        let mut all = self.requests.lock();
         let step = Step { at_ms, started_ms: self.started_ms, build, leads };
         let are_more = all.judge(&self.node, &step);
         remembered.routes =
@@ -157,14 +168,16 @@ impl Recorder {
 
     /// Reads the saved series, and hashes the executable. Blocks.
     fn load(&self) {
-        let (host, name) = (self.node.host(), self.node.name());
+        let host = self.node.host();
+        let name = self.node.name();
         let read = self.node.data_dir().and_then(|dir| {
             Saved::read(&*host.files(), dir, name.as_str()).unwrap_or_else(|error| {
                 tracing::warn!(dir = %dir.display(), %error, "cannot read the file `series`; the charts of this node begin empty");
                 None
             })
         });
-        let (mut saved, version) = (read.unwrap_or_default(), self.server.version.clone());
+        let mut saved = read.unwrap_or_default();
+        let version = self.server.version.clone();
         let hash = host.executable_hash().map(|hash| format!("{hash:016x}"));
         saved.remembered.note_start(self.started_ms, name.as_str(), Build { version, hash });
         for (route, past) in &saved.remembered.routes {
@@ -177,9 +190,11 @@ impl Recorder {
 
     /// Writes the file on a thread of its own; none without a data directory.
     fn save(self: &Arc<Self>) -> Option<Task> {
-        let (dir, recorder) = (self.node.data_dir()?.to_owned(), Arc::clone(self));
+        let dir = self.node.data_dir()?.to_owned();
+        let recorder = Arc::clone(self);
         let write = async move {
-            let (node, mut has_failed) = (&recorder.node, recorder.saving.lock());
+            let node = &recorder.node;
+            let mut has_failed = recorder.saving.lock();
             let bytes = recorder.saved.lock().as_ref().map(|it| it.encode(node.name().as_str()));
             let written = bytes.map_or(Ok(()), |it| Saved::write(&*node.host().files(), &dir, &it));
             if let (Err(error), false) = (&written, *has_failed) {

@@ -133,7 +133,8 @@ pub(crate) fn share_releases(findings: &mut [NodeFinding]) {
     for NodeFinding { parameters, message, .. } in Vec::from_iter(named.cloned()) {
         for it in findings.iter_mut().filter(|it| it.code == code) {
             if it.parameters.iter().eq(parameters.iter().filter(|it| it.0 != "release")) {
-                (it.parameters, it.message) = (parameters.clone(), message.clone());
+                it.parameters = parameters.clone();
+                it.message = message.clone();
             }
         }
     }

@@ -112,7 +112,8 @@ impl NatsCalls {
     /// Takes a URL, several URLs separated by commas, or `NatsOptions`. `application` is the name by which the other
     /// applications know this one.
     pub fn new(options: impl Into<NatsOptions>, application: impl Into<String>) -> Self {
-        let (options, application) = (options.into(), application.into());
+        let options = options.into();
+        let application = application.into();
         let (connection, closing, backlog, batcher, callees, unwatched) = Default::default();
         let shared = Shared {
             options,
@@ -152,8 +153,8 @@ impl NatsCalls {
         let application = &self.shared.application;
         check_application(callee).and(check_message(&request.name)).map_err(CallError::NotSent)?;
         let connection = self.connection().await.map_err(CallError::NotSent)?;
-        let (link, subject) =
-            (connection.link(), wire::subject(callee, application, &request.name));
+        let link = connection.link();
+        let subject = wire::subject(callee, application, &request.name);
         // Without a connection, the limit is that of a former server.
         if let Some(why) = link.outage() {
             return Err(CallError::NotSent(self.unreachable(why)));
@@ -215,7 +216,8 @@ impl NatsCalls {
     /// Sends `call` on `target`, which is its subject or that of one node.
     async fn send_on(&self, target: &str, call: Call<'_>) -> Result<CallResponse, CallError> {
         let Call { host, connection, callee, subject, request } = call;
-        let (batcher, link) = (&self.shared.batcher, connection.link());
+        let batcher = &self.shared.batcher;
+        let link = connection.link();
         match batcher.call(host, (subject, target, request), link.client().max_payload()).await {
             Batched::Answered(response) => {
                 link.forget_denial_of(subject);
@@ -231,7 +233,8 @@ impl NatsCalls {
     }
 
     async fn send_alone(&self, target: &str, call: Call<'_>) -> Result<CallResponse, CallError> {
-        let (Call { callee, subject, request, .. }, link) = (call, call.connection.link());
+        let Call { callee, subject, request, .. } = call;
+        let link = call.connection.link();
         let headers = wire::write_headers(&request.headers).map_err(CallError::NotSent)?;
         wire::check_size("request", wire::size(&headers, &request.body), link.client())
             .map_err(CallError::TooLarge)?;
@@ -279,7 +282,8 @@ impl CallTransport for NatsCalls {
 
     /// Two logins may be in different accounts.
     fn identity(&self) -> String {
-        let (options, mut hasher) = (&self.shared.options, DefaultHasher::new());
+        let options = &self.shared.options;
+        let mut hasher = DefaultHasher::new();
         (options.login(), &options.tls_identity).hash(&mut hasher);
         format!("{self} {:x}", hasher.finish())
     }
@@ -290,7 +294,9 @@ impl CallTransport for NatsCalls {
         callee: &str,
         request: CallRequest,
     ) -> BoxFuture<'static, Result<CallResponse, CallError>> {
-        let (this, host, callee) = (self.clone(), host.clone(), callee.to_owned());
+        let this = self.clone();
+        let host = host.clone();
+        let callee = callee.to_owned();
         Box::pin(async move { this.send(&*host, &callee, request).await })
     }
 

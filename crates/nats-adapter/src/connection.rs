@@ -86,9 +86,11 @@ impl NatsConnection {
         F: Future<Output: Send + 'static> + Send + 'static,
     {
         let task = self.0.thread.spawn(task);
-        let (connection, abort) = (self.clone(), AbortOnDrop(task.abort_handle()));
+        let connection = self.clone();
+        let abort = AbortOnDrop(task.abort_handle());
         async move {
-            let (_keeps_the_thread, _abort) = (connection, abort);
+            let _keeps_the_thread = connection;
+            let _abort = abort;
             task.await.map_err(failed)
         }
     }

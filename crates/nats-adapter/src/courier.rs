@@ -86,7 +86,8 @@ impl NatsCourier {
     /// Adds the responding processes to `found`. Returns only if there are no responders, at the limit, or on an
     /// error.
     async fn collect(&self, found: &mut BTreeSet<Address>) -> Result<(), RequestError> {
-        let (link, client) = (self.connection.link(), self.connection.client());
+        let link = self.connection.link();
+        let client = self.connection.client();
         let inbox = client.new_inbox();
         let mut answers = link.subscribe(inbox.clone())?;
         link.enqueue(client.publish_with_reply(self.application.discovery(), inbox, Bytes::new()))?;

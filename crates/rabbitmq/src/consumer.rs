@@ -100,11 +100,12 @@ impl QueueConsumer {
         let channel = self.link.connection.create_channel().await.map_err(Unavailable::new)?;
         let is_stream = consume(&channel, &self.name, offset).await.is_ok();
         self.was_stream.store(is_stream, Ordering::Relaxed);
-        match is_stream {
-            true => Err(Unavailable::new(
+        if is_stream {
+            Err(Unavailable::new(
                 "it is a stream, of which an inbox would miss messages: use a quorum queue or a classic queue",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

@@ -25,7 +25,8 @@ impl Destination for RabbitExchange {
             let (link, name) = self.server.connect(&self.name).await?;
             // A passive declare only checks that the exchange exists, and ignores the kind.
             let passive = ExchangeDeclareOptions { passive: true, ..Default::default() };
-            let (kind, arguments) = (ExchangeKind::Topic, FieldTable::default());
+            let kind = ExchangeKind::Topic;
+            let arguments = FieldTable::default();
             let exists =
                 link.channel.exchange_declare(name.clone(), kind, passive, arguments).await;
             exists.map_err(Unavailable::new)?;

@@ -201,9 +201,10 @@ impl<'a> Repair<'a> {
     }
 
     fn put_value(&mut self, bytes: &[u8]) {
-        match bytes.len() > self.value_bytes_max {
-            true => self.put_long(&[&bytes[..self.value_bytes_max], CUT].concat()),
-            false => self.put_long(bytes),
+        if bytes.len() > self.value_bytes_max {
+            self.put_long(&[&bytes[..self.value_bytes_max], CUT].concat())
+        } else {
+            self.put_long(bytes)
         }
     }
 

@@ -58,7 +58,8 @@ fn headers_that_exceed_the_agreed_frame_are_cut() {
     for (own, sent, kept) in
         [(None, fitting, None), (None, fitting + 1, Some(32 << 10)), (Some(8192), 9000, Some(4096))]
     {
-        let (mut frames, value) = (Frames::new(own), vec![b'x'; sent]);
+        let mut frames = Frames::new(own);
+        let value = vec![b'x'; sent];
         frames.push(&[&tune[..], &header(&value)].concat());
         let cut = kept.map(|kept: usize| [&value[..kept], b"... (cut)"].concat());
         assert!(frames.repaired == [&tune[..], &header(&cut.unwrap_or(value))].concat(), "{sent}");

@@ -64,10 +64,12 @@ impl RabbitMq {
     /// Sets the user, in place of that of the URL. The default is `guest`.
     #[must_use]
     pub fn user(mut self, user: impl Into<String>, password: impl Into<String>) -> Self {
-        let (user, password) = (user.into(), password.into());
+        let user = user.into();
+        let password = password.into();
         for url in self.urls.iter_mut().flatten() {
             let login = &mut url.authority.userinfo;
-            (login.username, login.password) = (user.clone(), password.clone());
+            login.username = user.clone();
+            login.password = password.clone();
         }
         self
     }
@@ -113,10 +115,12 @@ impl RabbitMq {
     /// Makes one attempt to connect to each host, until one succeeds. Also returns `name` as an AMQP short string.
     pub(crate) async fn connect(&self, name: &str) -> Result<(Link, ShortString), Unavailable> {
         let name = ShortString::try_new(name).map_err(Unavailable::new)?;
-        let (urls, this) = (self.urls().map_err(Unavailable::new)?, self.clone());
+        let urls = self.urls().map_err(Unavailable::new)?;
+        let this = self.clone();
         let tls = spawn_blocking(move || this.tls(this.urls()?)).await.map_err(Unavailable::new)?;
         let tls = tls.map_err(Unavailable::new)?;
-        let (first, mut failures) = (self.attempts.load(Ordering::Relaxed), Vec::new());
+        let first = self.attempts.load(Ordering::Relaxed);
+        let mut failures = Vec::new();
         for attempt in first..first + urls.len() {
             // Also after a success: a node that is cut off from its cluster accepts connections, and fails later.
             self.attempts.store(attempt + 1, Ordering::Relaxed);
@@ -147,9 +151,10 @@ impl RabbitMq {
     /// The setups of TLS to try in turn; none without TLS. Blocks.
     fn tls(&self, urls: &[AMQPUri]) -> Result<Vec<RustlsConnector>, String> {
         if urls[0].scheme == AMQPScheme::AMQP {
-            return match self.ca.is_some() || self.identity.is_some() {
-                true => Err("it has TLS files, so its URL must begin with `amqps://`".to_owned()),
-                false => Ok(Vec::new()),
+            return if self.ca.is_some() || self.identity.is_some() {
+                Err("it has TLS files, so its URL must begin with `amqps://`".to_owned())
+            } else {
+                Ok(Vec::new())
             };
         }
         let identity = self.identity.as_ref().map(|(certificate, key)| (&**certificate, &**key));

@@ -29,7 +29,8 @@ pub(crate) fn properties(
     frame_max: u32,
 ) -> Result<BasicProperties, String> {
     let bytes_max = HEADERS_BYTES_MAX.min(frame_max as usize / 2);
-    let (mut headers, mut bytes) = (FieldTable::default(), 0);
+    let mut headers = FieldTable::default();
+    let mut bytes = 0;
     for (name, value) in Binding::AMQP.headers(message) {
         bytes += name.len() + value.len() + 6;
         headers.insert(short("the name of a header", &name)?, AMQPValue::LongString(value.into()));
@@ -89,7 +90,8 @@ pub(crate) fn received(properties: &BasicProperties, route: &str, body: Vec<u8>)
     });
     message.id = message.id.take().or_else(|| property(properties.message_id()));
     message.content_type = property(properties.content_type()).or(message.content_type.take());
-    (message.route, message.body) = (Some(route.to_owned()), body.into());
+    message.route = Some(route.to_owned());
+    message.body = body.into();
     message
 }
 

@@ -41,7 +41,8 @@ impl ChannelPublisher {
         messages: &[BrokerMessage],
         results: &mut Results,
     ) -> lapin::Result<()> {
-        let (mut confirms, mut sent) = (Vec::new(), Ok(()));
+        let mut confirms = Vec::new();
+        let mut sent = Ok(());
         let frame_max = self.link.connection.configuration().frame_max();
         for (index, message) in messages.iter().enumerate() {
             let route = message.route.as_deref().unwrap_or_default();
@@ -54,7 +55,8 @@ impl ChannelPublisher {
                         continue;
                     }
                 };
-            let (channel, exchange) = (&self.link.channel, self.exchange.clone());
+            let channel = &self.link.channel;
+            let exchange = self.exchange.clone();
             match channel.basic_publish(exchange, route, MANDATORY, &message.body, properties).await
             {
                 Ok(confirm) => confirms.push((index, confirm)),

@@ -48,7 +48,8 @@ async fn open(
     tls: &[RustlsConnector],
     tokio: &Runtime<Tokio>,
 ) -> io::Result<TcpStream> {
-    let (host, port) = (&url.authority.host, url.authority.port);
+    let host = &url.authority.host;
+    let port = url.authority.port;
     let plain = || TcpStream::connect(tokio, tokio.to_socket_addrs((host.clone(), port)));
     let mut first_error = None;
     for connector in tls {

@@ -51,15 +51,17 @@ pub(crate) fn parse(text: &str) -> Result<Vec<AMQPUri>, &'static str> {
         url.query.connection_timeout.get_or_insert(timeout_ms);
     }
     // A failover would otherwise drop TLS, or lead to other queues.
-    match urls.iter().all(|url| url.scheme == urls[0].scheme && url.vhost == urls[0].vhost) {
-        true => Ok(urls),
-        false => Err(MIXED),
+    if urls.iter().all(|url| url.scheme == urls[0].scheme && url.vhost == urls[0].vhost) {
+        Ok(urls)
+    } else {
+        Err(MIXED)
     }
 }
 
 /// Splits only before a scheme, since a password may contain a separator.
 fn split(text: &str) -> Vec<&str> {
-    let (mut urls, mut start) = (Vec::new(), 0);
+    let mut urls = Vec::new();
+    let mut start = 0;
     for (at, _) in text.match_indices("://") {
         let before = text[..at].trim_end_matches(|c: char| c.is_ascii_alphabetic());
         if before.ends_with(is_separator) {

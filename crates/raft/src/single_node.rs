@@ -118,7 +118,9 @@ async fn open_in(
     // Only peers read entries after they are applied.
     options.storage.cached_bytes = 0;
     let node = Node::new(identity.name.clone(), "", identity.store);
-    let (own_host, own_dir, id) = (Arc::clone(&host), dir.clone(), identity.id);
+    let own_host = Arc::clone(&host);
+    let own_dir = dir.clone();
+    let id = identity.id;
     let opened = open_journal(&host, &dir, options, incarnation, None, |store, applier| {
         Box::pin(async move {
             let start = SingleNodeLog::open(&own_host, Options::new(id, 0), node, store, applier);
@@ -159,7 +161,8 @@ mod tests {
     #[test]
     fn node_that_replaces_the_first_member_does_not_start_alone() {
         catga_virtual_host::run(1, async |machine| {
-            let (host, name) = (machine as Arc<dyn Host>, NodeName::new("a"));
+            let host = machine as Arc<dyn Host>;
+            let name = NodeName::new("a");
             let dir = DataDir::open(&host, "/data".as_ref(), &name).await.expect("a new directory");
             let first = Peer { name: name.clone(), id: 1, store: StoreId(1) };
             let adopted = InitialMembership::single("shop", 7, &first, "a:5001", 1);

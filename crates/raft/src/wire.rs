@@ -199,7 +199,8 @@ struct LeaderRecord {
 }
 
 fn encode_leader(kind: MessageKind, leader: &Vote, log_id: Option<&LogId>) -> Bytes {
-    let (vote, log_id) = (Some(vote_record(leader)), log_id.map(log_id_record));
+    let vote = Some(vote_record(leader));
+    let log_id = log_id.map(log_id_record);
     encode(kind, &LeaderRecord { vote, log_id })
 }
 

@@ -35,7 +35,8 @@ impl Bucket {
         if let Some(started) = &*started {
             return Ok(started.clone());
         }
-        let (thread, options) = (IoThread::start("s3", 1)?, self.options.clone());
+        let thread = IoThread::start("s3", 1)?;
+        let options = self.options.clone();
         let client = wait(&thread, Box::pin(async move { Client::new(&options) }))?;
         let client = client.map_err(|why| io::Error::new(io::ErrorKind::InvalidInput, why))?;
         Ok(started.insert((Arc::new(thread), Arc::new(client))).clone())

@@ -39,7 +39,8 @@ impl Client {
     /// Checks the options, and sends nothing.
     pub(crate) fn new(options: &S3) -> Result<Self, OptionError> {
         let Address { bucket, prefix } = Address::parse(&options.url)?;
-        let (region, endpoint) = (options.chosen_region()?, options.chosen_endpoint()?);
+        let region = options.chosen_region()?;
+        let endpoint = options.chosen_endpoint()?;
         let server = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
         let with_bucket = virtual_host(options, &server, &bucket)?;
         let has_bucket_in_host = with_bucket.is_some();

@@ -179,10 +179,13 @@ fn serve_roles(head: &str, _: &[u8]) -> Vec<u8> {
 
 #[test]
 fn roles_get_their_credentials() {
-    let (stub, file) = (HttpStub::start(serve_roles), tempfile::NamedTempFile::new());
-    let (stub, file) = (stub.expect("a port"), file.expect("a file"));
+    let stub = HttpStub::start(serve_roles);
+    let file = tempfile::NamedTempFile::new();
+    let stub = stub.expect("a port");
+    let file = file.expect("a file");
     std::fs::write(&file, "hunter2").expect("written");
-    let (url, token) = (stub.url(), file.path().to_str().expect("Unicode"));
+    let url = stub.url();
+    let token = file.path().to_str().expect("Unicode");
     let web = [("AWS_WEB_IDENTITY_TOKEN_FILE", token), ("AWS_ROLE_ARN", "role")];
     let container = [
         ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &*url),

@@ -62,9 +62,10 @@ impl HttpService for Transport {
         let is_direct = LINK_LOCAL.iter().any(|start| host.starts_with(start));
         let client = if is_direct { self.direct.clone() } else { self.proxied.clone() };
         let upload = Duration::from_secs(body.len() as u64 / UPLOAD_BYTES_PER_SECOND);
-        let timeout = match head.method == Method::GET && head.uri.query().is_none() {
-            true => self.timeout.saturating_mul(DOWNLOAD_TIMEOUTS),
-            false => self.timeout.saturating_add(upload),
+        let timeout = if head.method == Method::GET && head.uri.query().is_none() {
+            self.timeout.saturating_mul(DOWNLOAD_TIMEOUTS)
+        } else {
+            self.timeout.saturating_add(upload)
         };
         let client = client.timeout(timeout).body_bytes_max(RESPONSE_BYTES_MAX);
         let response = client.send(Request::from_parts(head, body)).await.map_err(classify)?;

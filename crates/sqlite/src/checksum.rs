@@ -168,7 +168,8 @@ fn columns(connection: &Connection) -> Result<Vec<Columns>> {
         let (table, definition): (String, String) = table?;
         let names: Vec<_> =
             names.query_map([&table], |row| row.get(0).map(quoted))?.collect::<Result<_>>()?;
-        let (table, seed) = (quoted(table), payload_hash(definition.as_bytes()) as i64);
+        let table = quoted(table);
+        let seed = payload_hash(definition.as_bytes()) as i64;
         all.extend(names.chunks(COLUMNS_MAX).map(|names| Columns {
             table: table.clone(),
             names: names.to_vec(),

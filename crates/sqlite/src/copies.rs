@@ -110,7 +110,8 @@ mod tests {
     #[test]
     fn a_copy_has_only_committed_transactions_and_is_adopted_in_another_incarnation() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (store, copy) = (done(Sqlite.open(place(dir.path(), 1))), dir.path().join("copy"));
+        let store = done(Sqlite.open(place(dir.path(), 1)));
+        let copy = dir.path().join("copy");
         // More than one step.
         let sold = rows!("insert into sales values ('tea', zeroblob(17 << 20))");
         done(store.begin(Offset(0), Offset(5)));
@@ -134,7 +135,8 @@ mod tests {
     #[test]
     fn a_changed_row_is_neither_copied_nor_taken_in() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (place, copy) = (place(dir.path(), 1), dir.path().join("copy"));
+        let place = place(dir.path(), 1);
+        let copy = dir.path().join("copy");
         let store = done(Sqlite.open(place.clone()));
         let other = Connection::open(dir.path().join("sales.1-1.db")).expect("opened");
         other.execute_batch("insert into sales values ('tea', null)").expect("changed");

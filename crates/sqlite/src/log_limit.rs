@@ -57,7 +57,8 @@ impl LogLimit {
         let bytes = self.location.log_bytes();
         let has_changed = std::mem::replace(&mut self.seen, bytes) != bytes;
         if bytes <= COPY_BYTES {
-            (self.began_at, self.due) = (0, LOG_BYTES);
+            self.began_at = 0;
+            self.due = LOG_BYTES;
             if self.copy.is_finished() {
                 self.copy.wait();
             }
@@ -93,14 +94,16 @@ impl LogLimit {
         let wait = FIRST_WAIT.saturating_mul(attempts).min(BUSY_WAIT);
         let reason = match empty(writer, wait) {
             Ok(true) => {
-                (self.began_at, self.due) = (0, LOG_BYTES);
+                self.began_at = 0;
+                self.due = LOG_BYTES;
                 return;
             }
             Ok(false) => format!("queries read it for more than {wait:?}"),
             Err(error) => error.to_string(),
         };
         self.due = bytes + LOG_BYTES;
-        let (file, mib) = (self.location.name(), bytes >> 20);
+        let file = self.location.name();
+        let mib = bytes >> 20;
         tracing::warn!(
             file,
             mib,
@@ -127,7 +130,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let location = Location::File(dir.path().join("a.db"));
         let mut limit = LogLimit::new(&location);
-        let (writer, reader) = (location.writer().expect("open"), location.reader().expect("open"));
+        let writer = location.writer().expect("open");
+        let reader = location.reader().expect("open");
         writer.execute_batch("create table a (b)").expect("created");
         reader.execute_batch("begin; select * from a").expect("it reads");
         writer.execute_batch("insert into a values (zeroblob(9 << 20))").expect("written");

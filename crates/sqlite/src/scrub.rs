@@ -44,8 +44,9 @@ impl Scrub {
         let mut this = Self::default();
         let Some(mark) = location.beside("-suspect") else { return Ok(this) };
         this.mark = Some(mark.clone());
-        let (location, damage, closed) =
-            (location.clone(), this.damage.clone(), this.closed.clone());
+        let location = location.clone();
+        let damage = this.damage.clone();
+        let closed = this.closed.clone();
         let began = Instant::now();
         if !location.is_large() || mark.exists() {
             verify(&location, &closed, u64::MAX)?;
@@ -130,7 +131,9 @@ fn leave_mark(mark: &Path, damage: &TableError) {
 /// which has no cached pages.
 fn verify(location: &Location, closed: &Cancelled, log_max: u64) -> Result<bool, TableError> {
     let given_up = Cancelled::default();
-    let (watched, closed, flag) = (location.clone(), closed.clone(), given_up.clone());
+    let watched = location.clone();
+    let closed = closed.clone();
+    let flag = given_up.clone();
     let gives_up = move || {
         if closed.is_cancelled() || watched.log_bytes() > log_max {
             flag.cancel();

@@ -16,7 +16,8 @@ pub(crate) struct StatementTimer<'a> {
 impl<'a> StatementTimer<'a> {
     pub(crate) fn start(connection: &'a mut Connection, timeout: Duration) -> Result<Self> {
         let running = Arc::<AtomicUsize>::default();
-        let (current, mut timed) = (Arc::clone(&running), (0, Instant::now()));
+        let current = Arc::clone(&running);
+        let mut timed = (0, Instant::now());
         let is_over = move || {
             let index = current.load(Ordering::Relaxed);
             if index != timed.0 {

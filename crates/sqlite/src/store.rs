@@ -103,7 +103,8 @@ impl SqliteStore {
             checksum::seal(&mut writer).map_err(failed)?;
         }
         let attached = connection_state::attached(&writer).map_err(failed)?;
-        let (readers, writer) = (Mutex::default(), Mutex::new(writer));
+        let readers = Mutex::default();
+        let writer = Mutex::new(writer);
         let log_limit = Mutex::new(LogLimit::new(&location));
         let TablePlace { name, statement_timeout, .. } = *place;
         Ok(Self {

@@ -69,11 +69,13 @@ pub(crate) fn check_clock(sql: &str, values: &[SqlValue]) -> Result<()> {
 /// Returns `sql` with `text` in place of placeholder `number`, where that is a whole argument or the operand of a
 /// `cast`. A result of a `case` is left out, since its condition may exclude the text.
 fn with_text(sql: &str, number: usize, text: &str) -> String {
-    let (sql, placeholder) = (sql.to_ascii_lowercase(), format!("${number}"));
+    let sql = sql.to_ascii_lowercase();
+    let placeholder = format!("${number}");
     let mut replaced = sql.clone();
     for (start, _) in sql.rmatch_indices(&placeholder) {
         let end = start + placeholder.len();
-        let (before, after) = (sql[..start].trim_end(), sql[end..].trim_start());
+        let before = sql[..start].trim_end();
+        let after = sql[end..].trim_start();
         if before.ends_with(['(', ',']) && [",", ")", "as"].iter().any(|it| after.starts_with(it)) {
             replaced.replace_range(start..end, &format!("'{text}'"));
         }

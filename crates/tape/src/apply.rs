@@ -112,7 +112,8 @@ impl ApplyThread {
     async fn snapshot(&mut self) -> Result<PendingSnapshot, Fault> {
         let Some(dir) = &self.dir else { return self.applier.snapshot() };
         dir.save_bookmark(&self.restart).await?;
-        let (shared, place) = (Arc::clone(&self.shared), self.restart.compare_from.place);
+        let shared = Arc::clone(&self.shared);
+        let place = self.restart.compare_from.place;
         let checkpoint = self.applier.snapshot()?;
         Ok(PendingSnapshot::new(checkpoint.upto(), async move {
             let written = checkpoint.build().await?;
@@ -132,7 +133,8 @@ impl ApplyThread {
         }
         self.applier.install(snapshot).await?;
         self.shared.checkpointed.fetch_max(bookmark.compare_from.place, Ordering::AcqRel);
-        (self.restart, self.next_restart) = (bookmark.clone(), bookmark.clone());
+        self.restart = bookmark.clone();
+        self.next_restart = bookmark.clone();
         self.latest = bookmark;
         Ok(())
     }
@@ -162,7 +164,8 @@ impl Drop for ApplyThread {
                 state.failure.get_or_insert(stopped);
             }
             if state.leadership.role == Role::Leader {
-                (state.leadership.role, state.leadership.leader) = (Role::Follower, None);
+                state.leadership.role = Role::Follower;
+                state.leadership.leader = None;
             }
             state.has_ended = true;
         });

@@ -162,7 +162,8 @@ impl AttachAttempt {
 
     /// Compares the window with the tape, and writes the records that are missing at its end.
     async fn compare(&self, ends: Ends) -> Result<Records, AttachError> {
-        let (start, end) = (self.window.start().place.max(ends.first - 1), self.window.end().place);
+        let start = self.window.start().place.max(ends.first - 1);
+        let end = self.window.end().place;
         if ends.last < start {
             return Err(AttachError::Short(ends.last));
         }
@@ -183,7 +184,8 @@ impl AttachAttempt {
 
     /// Writes records from `first` on, and returns the new end of the tape.
     async fn write_again(&self, first: u64) -> Result<u64, AttachError> {
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut bytes = 0;
         while records.len() < WRITE_RECORDS_MAX
             && bytes < WRITE_BYTES
             && let Some(record) = self.window.record(first + records.len() as u64)
@@ -191,7 +193,9 @@ impl AttachAttempt {
             bytes += record.len();
             records.push(record.clone());
         }
-        let (node, store, count) = (self.shared.name(), &self.shared.store, records.len());
+        let node = self.shared.name();
+        let store = &self.shared.store;
+        let count = records.len();
         tracing::warn!(%node, %store, first, count, "the store has lost records: writing them again");
         // First, so that no entry counts after the repair while the loss is unknown.
         store.note_write_back(self.shared.genesis().incarnation, first).await?;
@@ -224,7 +228,8 @@ impl AttachAttempt {
             Ok(Some(Ok((at, bytes)))) if at == place => {
                 let mut view = self.shared.view();
                 if place > view.compared_place {
-                    (view.compared_place, view.progress_at) = (place, host.now());
+                    view.compared_place = place;
+                    view.progress_at = host.now();
                 }
                 Ok(bytes)
             }

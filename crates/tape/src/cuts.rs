@@ -47,7 +47,8 @@ pub(crate) async fn ask_to_be_spared(shared: &TapeShared) -> Option<u64> {
 pub(crate) async fn cut(shared: &TapeShared, ends: Ends) {
     let backed_up = shared.backed_up.load(Ordering::Acquire);
     let of_peers = shared.members.lock().cut_place(shared.host.now(), backed_up);
-    let (node, place) = (shared.name(), allowed_place(shared).min(of_peers));
+    let node = shared.name();
+    let place = allowed_place(shared).min(of_peers);
     // A tape that is too short is being repaired.
     if place < ends.first || place >= ends.last || !shared.leads_at(&shared.view().cursor) {
         return;

@@ -244,7 +244,8 @@ impl DataDir {
 
     /// Oldest first.
     fn bookmark_paths(&self) -> Result<Vec<PathBuf>, Fault> {
-        let (dir, names) = (self.dir.join("bookmarks"), self.names("bookmarks")?);
+        let dir = self.dir.join("bookmarks");
+        let names = self.names("bookmarks")?;
         Ok(names
             .iter()
             .filter(|name| name.ends_with(BOOKMARK))

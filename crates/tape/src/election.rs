@@ -31,8 +31,10 @@ const VACANT_DELAY: Duration = Duration::from_millis(8);
 
 /// Notes a new leader. `reason` is none if its claim is older than this node's start.
 pub(crate) fn leader_changed(shared: &TapeShared, reason: Option<ClaimReason>) {
-    let (now, mut view) = (shared.host.now(), shared.view());
-    (view.heard_at, view.is_leader_gone) = (now, false);
+    let now = shared.host.now();
+    let mut view = shared.view();
+    view.heard_at = now;
+    view.is_leader_gone = false;
     view.leader_since = now;
     view.is_leader_unconfirmed = reason.is_some();
     if reason == Some(ClaimReason::Silence) {
@@ -50,7 +52,8 @@ pub(crate) fn leader_changed(shared: &TapeShared, reason: Option<ClaimReason>) {
 
 /// Runs until it is aborted.
 pub(crate) async fn run(shared: Arc<TapeShared>) {
-    let (host, timing) = (&*shared.host, shared.options.timing);
+    let host = &*shared.host;
+    let timing = shared.options.timing;
     let mut rival: Option<Rival> = None;
     loop {
         let share = (host.random() >> 32) as f64 / f64::from(u32::MAX);
@@ -116,7 +119,8 @@ async fn try_claim(shared: &Arc<TapeShared>, view: &DriverView) {
     let end = match shared.tape().ends().await {
         Ok(ends) if !is_peer_ahead(ends.last) => ends.last,
         Ok(ends) => {
-            let (node, end) = (shared.name(), ends.last);
+            let node = shared.name();
+            let end = ends.last;
             tracing::debug!(%node, highest, end, "not claiming the leadership: a peer has read records that the store no longer has");
             return shared.host.sleep(timing.election_timeout).await;
         }

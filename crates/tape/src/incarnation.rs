@@ -35,7 +35,8 @@ impl Setup<'_> {
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let (deadline, mut failures) = (self.host.now().saturating_add(self.options.start_wait), 0);
+        let deadline = self.host.now().saturating_add(self.options.start_wait);
+        let mut failures = 0;
         loop {
             let pause = match call().await {
                 Err(StoreError::Unavailable(error)) if self.host.now() < deadline => {
@@ -63,7 +64,8 @@ impl Setup<'_> {
         let value = PointerValue::decode(&pointer.value);
         let value =
             value.map_err(|why| faults::unreadable(format!("cannot open {store}: {why}")))?;
-        let (found, own) = (&value.genesis.application, &options.application);
+        let found = &value.genesis.application;
+        let own = &options.application;
         if found != own {
             return Err(faults::unavailable(format!(
                 "{store} holds the journal of the application `{found}`, and this is `{own}`: \

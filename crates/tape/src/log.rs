@@ -79,7 +79,8 @@ impl TapeLog {
         dir: Option<DataDir>,
         had_checkpoint: bool,
     ) -> Result<Self, Fault> {
-        let (host, applied) = (&shared.host, applier.applied());
+        let host = &shared.host;
+        let applied = applier.applied();
         let saved = dir.as_ref().map_or(Ok(None), |dir| dir.bookmark(applied))?;
         let bookmark = saved.unwrap_or_else(|| Bookmark::start_of(shared.genesis()));
         shared.checkpointed.store(bookmark.compare_from.place, Ordering::Release);
@@ -312,7 +313,8 @@ impl Log for TapeLog {
             FillLevel::new("read indexes", READS_MAX - read_permits.available_permits(), READS_MAX),
             FillLevel::within_others("bytes to apply", backlog.load(Ordering::Relaxed)),
         ];
-        let (space, kib) = (self.shared.view().space, |bytes: u64| (bytes >> 10) as usize);
+        let space = self.shared.view().space;
+        let kib = |bytes: u64| (bytes >> 10) as usize;
         held.extend(
             space.map(|it| FillLevel::new("KiB in the store", kib(it.used), kib(it.limit))),
         );

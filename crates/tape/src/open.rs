@@ -128,7 +128,8 @@ async fn open_here(shared: Arc<TapeShared>, receivers: Receivers) -> Result<Tape
     };
     // Release the lock, so that the node can restart at once.
     let replica = opened.await.inspect_err(|_| dir.iter().for_each(DataDir::release))?;
-    let (journal, peers) = (Arc::clone(&replica) as Arc<dyn Journal>, replica.log().peers());
+    let journal = Arc::clone(&replica) as Arc<dyn Journal>;
+    let peers = replica.log().peers();
     let checkpoint_keeper = CheckpointKeeper::of(&shared);
     Ok(TapeNode {
         replica,
@@ -167,7 +168,8 @@ pub(crate) async fn join(shared: &Arc<TapeShared>, dir: Option<&DataDir>) -> Res
 }
 
 fn check_options(shared: &TapeShared) -> Result<(), Fault> {
-    let (options, name) = (&shared.options, shared.name());
+    let options = &shared.options;
+    let name = shared.name();
     let why = if *name != options.replica.node {
         format!("the courier belongs to {name}, and the options name {}", options.replica.node)
     } else if name.as_str().len() > NAME_BYTES_MAX {
@@ -205,7 +207,8 @@ async fn find_others(shared: &TapeShared) -> Result<Vec<(Address, PeerStatus)>, 
     let within = shared.options.timing.election_timeout * 2;
     let asks = found.iter().map(|address| heartbeats::ask(shared, address, within));
     let statuses = join_all(asks).await;
-    let (own, mut others) = (shared.address(), Vec::new());
+    let own = shared.address();
+    let mut others = Vec::new();
     for (address, status) in found.into_iter().zip(statuses) {
         shared.members.lock().add(&address, shared.host.now());
         if address.name == own.name && matches!(status, Ok(_) | Err(CallError::SameName)) {

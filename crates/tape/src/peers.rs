@@ -60,7 +60,9 @@ impl Peers {
         request: Bytes,
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, PeerError>> {
-        let (shared, name, to) = (Arc::clone(&self.0), to.clone(), self.resolve(to));
+        let shared = Arc::clone(&self.0);
+        let name = to.clone();
+        let to = self.resolve(to);
         Box::pin(async move {
             let gone = || PeerError::NotSent(format!("no process of {name} is running"));
             let to = to.ok_or_else(gone)?;
@@ -121,7 +123,8 @@ impl Peers {
     /// # Errors
     /// When there is no such member, or it answers.
     pub fn forget(&self, name: &NodeName) -> BoxFuture<'static, Result<(), MembershipError>> {
-        let (peers, name) = (self.clone(), name.clone());
+        let peers = self.clone();
+        let name = name.clone();
         Box::pin(async move {
             let shared = &*peers.0;
             heartbeats::survey(shared).await;
@@ -160,7 +163,8 @@ impl Peers {
         &self,
         to: &NodeName,
     ) -> BoxFuture<'static, Result<(), MembershipError>> {
-        let (peers, to) = (self.clone(), to.clone());
+        let peers = self.clone();
+        let to = to.clone();
         Box::pin(async move {
             if peers.member(&to)?.state == MemberState::Unreachable {
                 return Err(MembershipError::Refused(format!("{to} is unreachable")));
@@ -209,7 +213,8 @@ impl Peers {
 
     /// The fill levels of the bounded tables.
     pub fn held(&self) -> Vec<FillLevel> {
-        let (processes, messages) = (self.0.members.lock().len(), self.0.split.lock().len());
+        let processes = self.0.members.lock().len();
+        let messages = self.0.split.lock().len();
         vec![
             FillLevel::new("peer processes", processes, PROCESSES_MAX),
             FillLevel::new("split messages", messages, MESSAGES_MAX),

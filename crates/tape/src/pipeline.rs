@@ -39,9 +39,10 @@ pub(crate) struct PendingAppend {
 impl PendingAppend {
     /// Rejects the entry, unless an attempt may still count.
     pub(crate) fn fail(self, rejection: &AppendRejection, why: &str) {
-        let error = match self.may_count {
-            true => AppendError::InDoubt(why.to_owned()),
-            false => AppendError::Refused(rejection.clone()),
+        let error = if self.may_count {
+            AppendError::InDoubt(why.to_owned())
+        } else {
+            AppendError::Refused(rejection.clone())
         };
         // The caller may have been dropped.
         let _ = self.reply.send(Err(error));
@@ -188,8 +189,10 @@ impl Pipeline {
             self.build_waiting(cursor);
         }
         let from = self.slots.iter().position(is_unsent)?;
-        let (number, first) = (self.writes, self.slots[from].place);
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let number = self.writes;
+        let first = self.slots[from].place;
+        let mut records = Vec::new();
+        let mut bytes = 0;
         for slot in self.slots.range_mut(from..).take(WRITE_RECORDS_MAX) {
             if !is_unsent(slot) || bytes >= WRITE_BYTES {
                 break;
@@ -204,7 +207,8 @@ impl Pipeline {
     }
 
     fn build_waiting(&mut self, cursor: &Cursor) {
-        let (first, mut bytes) = (self.slots.len(), 0);
+        let first = self.slots.len();
+        let mut bytes = 0;
         while self.slots.len() - first < WRITE_RECORDS_MAX
             && bytes < WRITE_BYTES
             && let Some(append) = self.queue.pop_front()
@@ -239,7 +243,9 @@ impl Pipeline {
             None => (cursor.at.place + 1, cursor.last_counted),
         };
         let term = cursor.term + u64::from(kind == RecordKind::Claim);
-        let (attempt, seen, instance) = (self.attempt, cursor.at, self.writer.life);
+        let attempt = self.attempt;
+        let seen = cursor.at;
+        let instance = self.writer.life;
         let header = Header { kind, attempt, term, place, after, seen, instance, part, parts };
         self.slots.push_back(WriteSlot {
             record: Record::new(header, body),
@@ -294,7 +300,8 @@ impl Pipeline {
     /// Removes the next slot, if `record` is its record.
     pub(crate) fn take_own(&mut self, record: &Record) -> Option<WriteSlot> {
         self.slots.front().filter(|slot| slot.record.hash == record.hash)?;
-        (self.failures, self.retry_at) = (0, None);
+        self.failures = 0;
+        self.retry_at = None;
         self.slots.pop_front()
     }
 
@@ -329,7 +336,9 @@ impl Pipeline {
     pub(crate) fn clear(&mut self, may_count: bool, rejection: &AppendRejection, why: &str) {
         self.abandon(0, may_count);
         self.reject_queued(rejection, why);
-        (self.is_draining, self.retry_at, self.failures) = (false, None, 0);
+        self.is_draining = false;
+        self.retry_at = None;
+        self.failures = 0;
     }
 
     /// Fails the callers that have no record.

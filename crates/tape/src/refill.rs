@@ -28,7 +28,8 @@ pub(crate) async fn refill(shared: &TapeShared, dir: &DataDir) -> Result<(), Fau
     if !shared.members.lock().candidates(host.now()).is_empty() {
         return Ok(());
     }
-    let (node, from) = (shared.name(), backups.dir().display());
+    let node = shared.name();
+    let from = backups.dir().display();
     let failed = |error: BackupError| {
         Fault::new(
             FaultCode::BackupFailed,

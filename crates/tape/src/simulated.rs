@@ -309,9 +309,10 @@ impl State {
     }
 
     fn check_reach(&self, client: &NodeName) -> Result<(), StoreError> {
-        match self.without_store.contains(client) {
-            true => Err(StoreError::Unavailable("cannot reach the simulated server".to_owned())),
-            false => Ok(()),
+        if self.without_store.contains(client) {
+            Err(StoreError::Unavailable("cannot reach the simulated server".to_owned()))
+        } else {
+            Ok(())
         }
     }
 

@@ -45,7 +45,8 @@ pub(crate) async fn run(shared: Arc<TapeShared>) {
 
 /// Forgets the last error of an idle node whose store answers, so that it is not named as the cause of a later wait.
 fn forget_error(shared: &TapeShared) {
-    let (is_ready, mut view) = (shared.is_ready(), shared.view());
+    let is_ready = shared.is_ready();
+    let mut view = shared.view();
     if is_ready && view.waiting_since.is_none() {
         view.error = None;
     }

@@ -132,9 +132,10 @@ impl NodeTracer {
 
     fn sample(&self, trace: TraceContext, is_of_caller: bool, now: Duration) -> TraceContext {
         let sampler = self.tracer.0.sampler;
-        let is_sampled = match is_of_caller && sampler.is_parent_based {
-            true => trace.flags & SAMPLED != 0 && self.sampled_by_callers.take(now),
-            false => sampler.chooses(trace.trace_id) && self.sampled_here.take(now),
+        let is_sampled = if is_of_caller && sampler.is_parent_based {
+            trace.flags & SAMPLED != 0 && self.sampled_by_callers.take(now)
+        } else {
+            sampler.chooses(trace.trace_id) && self.sampled_here.take(now)
         };
         TraceContext { flags: trace.flags & !SAMPLED | u8::from(is_sampled), ..trace }
     }

@@ -63,8 +63,12 @@ impl Span {
         start: Duration,
         duration: Duration,
     ) -> Self {
-        let (name, kind, attributes) = (name.into(), SpanKind::Internal, Vec::new());
-        let (node, error, state) = (None, None, None);
+        let name = name.into();
+        let kind = SpanKind::Internal;
+        let attributes = Vec::new();
+        let node = None;
+        let error = None;
+        let state = None;
         Self { trace, parent, name, kind, start, duration, node, attributes, error, state }
     }
 

@@ -18,7 +18,8 @@ fn compare(
         (Some(Value::Map(expected)), Some(Value::Map(recorded))) => {
             let new = recorded.iter().filter(|(key, _)| field(expected, key).is_none());
             for (key, _) in expected.iter().chain(new) {
-                let (expected, recorded) = (field(expected, key), field(recorded, key));
+                let expected = field(expected, key);
+                let recorded = field(recorded, key);
                 compare(&below(path, &key.as_name()), expected, recorded, lines);
             }
         }

@@ -19,7 +19,8 @@ impl EncodedEvent {
     /// Encodes the event in a transaction, with its format, stream and tags.
     #[track_caller]
     pub(crate) fn of<E: StreamEvent>(event: E) -> Self {
-        let (id, now) = (MessageId::default(), Timestamp::default());
+        let id = MessageId::default();
+        let now = Timestamp::default();
         let mut tx =
             Tx::new(id, 0, now, Offset::ZERO, Context::default(), Arc::<PastEvents>::default());
         tx.append(event);

@@ -193,8 +193,8 @@ impl<S: Service, C: Command> SagaTest<S, C> {
     pub fn then_each(mut self, mut check: impl FnMut(&SagaEnd<S, C>)) {
         let mut first_failure = None;
         while let Some(faults) = self.search.next_run() {
-            let (described, injector) =
-                (describe(&faults), Arc::new(Injector::new(faults.clone())));
+            let described = describe(&faults);
+            let injector = Arc::new(Injector::new(faults.clone()));
             let mut status = None;
             let end = block_on(Box::pin(self.run(&injector, &described, &mut status)));
             let observed = injector.finish();
@@ -229,8 +229,10 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         faults: &str,
         status: &mut Option<SagaStatus>,
     ) -> Result<SagaEnd<S, C>, String> {
-        let (scenario, service) = (&self.scenario, Arc::new(OnceLock::new()));
-        let (make, made) = (Arc::clone(&self.make), Arc::clone(&service));
+        let scenario = &self.scenario;
+        let service = Arc::new(OnceLock::new());
+        let make = Arc::clone(&self.make);
+        let made = Arc::clone(&service);
         let make =
             move |wiring: &mut Wiring| Arc::clone(made.get_or_init(|| Arc::new(make(wiring))));
         // Without the journal's secret, a test gets the same ids with each seed.
@@ -244,7 +246,8 @@ impl<S: Service, C: Command> SagaTest<S, C> {
         let events = scenario.finish(&saga, injector).await;
         // An invalid command begins no saga.
         *status = saga.handle().status().await.ok();
-        let (events, recorded) = (events?, status.as_ref().and_then(SagaStatus::answer_of::<C>));
+        let events = events?;
+        let recorded = status.as_ref().and_then(SagaStatus::answer_of::<C>);
         let service = Arc::clone(service.get().expect("the node has started"));
         Ok(SagaEnd::new(
             &scenario.given,

@@ -100,7 +100,8 @@ impl TestShards {
 
     /// The transport of a further application, such as one that the shards call.
     pub fn calls_of(&self, application: &str) -> ShardCalls {
-        let (calls, isolated) = (self.calls.clone(), self.isolated.clone());
+        let calls = self.calls.clone();
+        let isolated = self.isolated.clone();
         ShardCalls { application: application.to_owned(), calls, isolated }
     }
 
@@ -138,7 +139,8 @@ impl CallTransport for ShardCalls {
             return Box::pin(ready(Err(CallError::NotSent(why))));
         }
         let response = self.calls.of(&self.application).call(host, callee, request);
-        let (this, callee) = (self.clone(), callee.to_owned());
+        let this = self.clone();
+        let callee = callee.to_owned();
         Box::pin(async move {
             let response = response.await?;
             // A copy has a call open at all times, which would still bring events.

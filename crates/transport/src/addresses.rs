@@ -193,7 +193,8 @@ impl PeerAddresses {
         if !is_due {
             return;
         }
-        let (host, name) = (Arc::clone(&self.host), Arc::clone(&self.name));
+        let host = Arc::clone(&self.host);
+        let name = Arc::clone(&self.name);
         let state = Arc::clone(&self.state);
         let lookup = async move {
             let found = match timeout(&*host, LOOKUP_TIMEOUT, host.resolve(&name)).await {

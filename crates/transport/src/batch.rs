@@ -23,7 +23,8 @@ pub(crate) struct FrameBatch<P> {
 
 impl<P> FrameBatch<P> {
     pub(crate) fn new() -> Self {
-        let (chunks, permits) = (Vec::new(), Vec::new());
+        let chunks = Vec::new();
+        let permits = Vec::new();
         Self { chunks, headers: BytesMut::new(), bytes: 0, frames: 0, permits }
     }
 
@@ -87,7 +88,8 @@ impl<P> FrameBatch<P> {
         }
         to.flush().await?;
         self.chunks.clear();
-        (self.bytes, self.frames) = (0, 0);
+        self.bytes = 0;
+        self.frames = 0;
         self.permits.clear();
         Ok(())
     }

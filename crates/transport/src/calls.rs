@@ -49,8 +49,12 @@ impl PendingCall {
 
 impl PendingCalls {
     pub(crate) fn new(address: Address) -> Self {
-        let (send_queue, pending) = (SendQueue::new(), BTreeMap::new());
-        let (connection, last_peer, closed, drained) = (None, None, None, None);
+        let send_queue = SendQueue::new();
+        let pending = BTreeMap::new();
+        let connection = None;
+        let last_peer = None;
+        let closed = None;
+        let drained = None;
         Self { address, next: 1, send_queue, pending, connection, last_peer, closed, drained }
     }
 
@@ -69,7 +73,9 @@ impl PendingCalls {
         self.next += 1;
         let (response, receiver) = oneshot::channel();
         self.pending.insert(number, PendingCall { topic, recipient, started: false, response });
-        let (kind, maybe_executed, chunks) = (FrameType::Request, false, request.into());
+        let kind = FrameType::Request;
+        let maybe_executed = false;
+        let chunks = request.into();
         let permit = Permit::Request(permit);
         let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
         self.send_queue.push(number, message);
@@ -131,7 +137,9 @@ impl PendingCalls {
                 return true;
             }
             if let Some(call) = pending.remove(&number) {
-                let (name, id, wanted) = (&peer.name, peer.id, call.recipient.unwrap_or_default());
+                let name = &peer.name;
+                let id = peer.id;
+                let wanted = call.recipient.unwrap_or_default();
                 let why = format!("node {name} ({id}) is at {address}, not node {wanted}");
                 call.complete(Err(PeerError::NotSent(why)));
             }

@@ -36,7 +36,8 @@ mod tests {
     #[test]
     fn only_a_node_that_was_connected_can_be_crashed_or_unresponsive() {
         let up = LinkState::Up(Peer { name: NodeName::new("n2"), id: 2, store: StoreId(2) });
-        let (failed, timed_out) = (ConnectError::Failed, ConnectError::TimedOut);
+        let failed = ConnectError::Failed;
+        let timed_out = ConnectError::TimedOut;
         assert_eq!(failed.next_state(&up), LinkState::Crashed);
         assert_eq!(timed_out.next_state(&up), LinkState::Unresponsive);
         assert_eq!(failed.next_state(&LinkState::Unresponsive), LinkState::Crashed);

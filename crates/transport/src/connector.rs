@@ -166,7 +166,8 @@ pub(crate) async fn establish(
     let mut certificate = None;
     if let Some(tls) = &context.options.tls {
         let (encrypted, names) = tls.dial(stream, &read).await?;
-        (stream, certificate) = (encrypted, Some(names));
+        stream = encrypted;
+        certificate = Some(names);
     }
     let framed = FramedStream { certificate, ..FramedStream::new(stream, read) };
     authenticate(context, framed, ConnectionSide::Dialler).await

@@ -113,7 +113,8 @@ impl Header {
             return Err(ReadError::Length { length, max });
         }
         let number = u64::from_le_bytes([n0, n1, n2, n3, n4, n5, n6, n7]);
-        let (last, maybe_executed) = (flags & LAST != 0, flags & MAYBE_EXECUTED != 0);
+        let last = flags & LAST != 0;
+        let maybe_executed = flags & MAYBE_EXECUTED != 0;
         Ok((Self { kind, topic, last, maybe_executed, number }, length as usize))
     }
 

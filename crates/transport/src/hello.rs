@@ -126,14 +126,16 @@ impl Hello {
 
     fn required_proof(&self, options: &TransportOptions) -> Result<RequiredProof, String> {
         let name = &self.name;
-        let (has_secret, peer_has_secret) = (options.secret.is_some(), self.secret);
+        let has_secret = options.secret.is_some();
+        let peer_has_secret = self.secret;
         match (has_secret, peer_has_secret) {
             (true, true) => Ok(RequiredProof::Secret),
             (false, false) if options.local_secret.is_none() => Ok(RequiredProof::None),
             _ if self.local_secret && options.local_secret.is_some() => {
-                match has_secret == peer_has_secret {
-                    true => Ok(RequiredProof::LocalSecret),
-                    false => Ok(RequiredProof::LocalInsteadOfSecret { peer_has_secret }),
+                if has_secret == peer_has_secret {
+                    Ok(RequiredProof::LocalSecret)
+                } else {
+                    Ok(RequiredProof::LocalInsteadOfSecret { peer_has_secret })
                 }
             }
             (false, false) => {
@@ -175,7 +177,9 @@ impl Hello {
             return Err(format!("this is node {name} itself"));
         }
         if self.id == me.id || name == me.name {
-            let (id, my_id, my_name) = (namesake(self.id), namesake(me.id), &me.name);
+            let id = namesake(self.id);
+            let my_id = namesake(me.id);
+            let my_name = &me.name;
             return Err(format!("node {name} {id} has the name or id of node {my_name} {my_id}"));
         }
         Ok(Peer { name, id: self.id, store })

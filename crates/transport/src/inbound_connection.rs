@@ -132,7 +132,8 @@ pub(crate) async fn establish(
     let mut certificate = None;
     if let Some(tls) = &context.options.tls {
         let (encrypted, names) = tls.accept(connection).await?;
-        (connection, certificate) = (encrypted, Some(names));
+        connection = encrypted;
+        certificate = Some(names);
     }
     let framed = FramedStream::new(connection, BytesMut::new());
     let mut framed = FramedStream { certificate, ..framed };

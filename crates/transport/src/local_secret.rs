@@ -150,7 +150,8 @@ fn check_private(
     (mode, forbidden): (u32, u32),
     metadata: &Metadata,
 ) -> Result<(), LocalSecretError> {
-    let (path, user) = (path.display(), rustix::process::geteuid().as_raw());
+    let path = path.display();
+    let user = rustix::process::geteuid().as_raw();
     if metadata.uid() != user {
         let owner = metadata.uid();
         return Err(LocalSecretError(format!(
@@ -240,11 +241,13 @@ mod tests {
         const PROCESSES: u64 = 8;
         let home = dir();
         let state = home.path().join("state/catga");
-        let (secret, start) = (at(&[&state]), Barrier::new(PROCESSES as usize));
+        let secret = at(&[&state]);
+        let start = Barrier::new(PROCESSES as usize);
         let hosts: Vec<_> = (0..PROCESSES).map(VirtualHost::new).collect();
         let created = thread::scope(|scope| {
             let create = |host| {
-                let (secret, start) = (&secret, &start);
+                let secret = &secret;
+                let start = &start;
                 scope.spawn(move || {
                     start.wait();
                     secret.find_or_create(host).expect("a writable directory")
@@ -263,10 +266,12 @@ mod tests {
 
     #[tokio::test]
     async fn it_is_created_in_a_writable_directory_or_the_error_explains_the_fix() {
-        let (home, host) = (dir(), VirtualHost::new(1));
+        let home = dir();
+        let host = VirtualHost::new(1);
         let file = home.path().join("file");
         fs::write(&file, "").expect("written");
-        let (no_dir, state) = (file.join("catga"), home.path().join("state/catga"));
+        let no_dir = file.join("catga");
+        let state = home.path().join("state/catga");
         let made = at(&[&no_dir, &state]).find_or_create(&*host).expect("a writable directory");
         assert!(made.is(&Secret::new(written(&state).trim()).expect("long enough")));
         // Another process may have another first directory.
@@ -283,9 +288,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_secret_that_other_users_can_access_is_rejected() {
-        let (home, host) = (dir(), VirtualHost::new(1));
+        let home = dir();
+        let host = VirtualHost::new(1);
         let state = home.path().join("catga");
-        let (secret, file) = (at(&[&state]), state.join(FILE));
+        let secret = at(&[&state]);
+        let file = state.join(FILE);
         secret.find_or_create(&*host).expect("a writable directory");
         let rejected = |part: &str| {
             let error =

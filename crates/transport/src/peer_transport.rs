@@ -52,7 +52,8 @@ impl PeerTransport {
             // On its own thread, because reading from a network file system may block for long.
             context.application.spawn_thread("tls files", Box::pin(tls.reload_periodically()))
         });
-        let (deadlines, tls_files) = (Mutex::new(deadlines), Mutex::new(tls_files));
+        let deadlines = Mutex::new(deadlines);
+        let tls_files = Mutex::new(tls_files);
         Self(Arc::new(Inner { shared, deadlines, tls_files }))
     }
 

@@ -40,7 +40,8 @@ pub(crate) enum Reservation {
 impl SendBudget {
     /// Distributes `bytes` to the lanes.
     pub(crate) fn new(bytes: usize) -> Self {
-        let (urgent, bulk) = (bytes / 8, bytes / 4);
+        let urgent = bytes / 8;
+        let bulk = bytes / 4;
         Self([urgent, bytes - urgent - bulk, bulk].map(LaneBudget::new))
     }
 
@@ -55,7 +56,8 @@ impl SendBudget {
         {
             return Reservation::Granted(Arc::new(permit));
         }
-        let (head, available) = (Arc::clone(&budget.head), Arc::clone(&budget.units));
+        let head = Arc::clone(&budget.head);
+        let available = Arc::clone(&budget.units);
         // Unconstrained, so that the first poll joins the queue even if the task has used up its budget.
         let mut queued = Box::pin(unconstrained(async move {
             let head = head.acquire_owned().await.expect("the semaphore is never closed");

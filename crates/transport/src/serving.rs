@@ -100,7 +100,9 @@ impl Responder {
 
     fn send(&mut self, kind: FrameType, maybe_executed: bool, payload: Bytes) {
         if let Some(permit) = self.permit.take().map(Permit::Response) {
-            let (topic, number, chunks) = (self.topic, self.number, vec![payload].into());
+            let topic = self.topic;
+            let number = self.number;
+            let chunks = vec![payload].into();
             let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
             self.connection.respond(message);
         }

@@ -46,7 +46,8 @@ impl Process {
     /// Makes `task` pause and end with the process, even if other code spawns it.
     pub(crate) fn adopt(self: &Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let mut state = self.state.lock();
-        let (number, generation) = (state.next_task(), state.generation);
+        let number = state.next_task();
+        let generation = state.generation;
         state.adopted.insert(number, AdoptedTask::New(task));
         drop(state);
         let process = Arc::clone(self);

@@ -43,7 +43,8 @@ impl SkippingHost {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn current() -> Self {
-        let (real, skipped) = (Arc::new(TokioHost::current()), watch::Sender::default());
+        let real = Arc::new(TokioHost::current());
+        let skipped = watch::Sender::default();
         Self { real, skipped, has_real_costs: false, wall_shift_ms: 0 }
     }
 
@@ -78,9 +79,10 @@ impl Host for SkippingHost {
     }
 
     fn spawn_behind(&self, name: &'static str, task: BoxFuture<'static, ()>) -> Task {
-        match self.has_real_costs {
-            true => self.real.spawn_behind(name, task),
-            false => self.real.spawn_thread(name, task),
+        if self.has_real_costs {
+            self.real.spawn_behind(name, task)
+        } else {
+            self.real.spawn_thread(name, task)
         }
     }
 
@@ -102,7 +104,8 @@ impl Host for SkippingHost {
         if self.has_real_costs && duration < SKIPPED_SLEEP_MIN {
             return self.real.sleep(duration);
         }
-        let (host, mut skips) = (self.clone(), self.skipped.subscribe());
+        let host = self.clone();
+        let mut skips = self.skipped.subscribe();
         let until = self.now().saturating_add(duration);
         Box::pin(async move {
             while let Some(left) = until.checked_sub(host.now()) {

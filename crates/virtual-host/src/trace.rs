@@ -90,7 +90,8 @@ impl Trace {
 
 impl fmt::Debug for Trace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (notes, hash) = (self.notes(), self.hash());
+        let notes = self.notes();
+        let hash = self.hash();
         f.debug_struct("Trace").field("notes", &notes).field("hash", &hash).finish_non_exhaustive()
     }
 }
@@ -107,7 +108,8 @@ struct Clock {
 impl Clock {
     fn now(&mut self) -> Duration {
         if let Ok(runtime) = Handle::try_current() {
-            let (id, now) = (runtime.id(), Instant::now());
+            let id = runtime.id();
+            let now = Instant::now();
             let start = match self.start {
                 Some((of, start)) if of == id => start,
                 _ => {

@@ -73,7 +73,9 @@ impl FromStr for Position {
             }
             u64::from_str_radix(part, 16).map_err(|_| ParsePositionError)
         };
-        let (incarnation, partition, offset) = (number()?, number()?, number()?);
+        let incarnation = number()?;
+        let partition = number()?;
+        let offset = number()?;
         if parts.next().is_some() {
             return Err(ParsePositionError);
         }

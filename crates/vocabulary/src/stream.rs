@@ -147,9 +147,10 @@ impl StreamName {
 
 /// Reverses the escaping of a key that has one part.
 pub fn key_text(stored: &str) -> Cow<'_, str> {
-    match stored.contains('%') && !stored.contains('/') {
-        true => stored.replace("%2F", "/").replace("%25", "%").into(),
-        false => stored.into(),
+    if stored.contains('%') && !stored.contains('/') {
+        stored.replace("%2F", "/").replace("%25", "%").into()
+    } else {
+        stored.into()
     }
 }
 
@@ -158,7 +159,8 @@ pub(crate) const NAME_BYTES_MAX: usize = 512;
 
 /// Joins and escapes the parts of a send's or a step's name, like those of a stream name. Checks the length.
 pub(crate) fn checked_name(name: &(impl StreamKey + ?Sized)) -> Result<String, String> {
-    let (mut joined, mut separator) = (String::new(), "");
+    let mut joined = String::new();
+    let mut separator = "";
     name.parts(&mut |part| {
         joined.push_str(std::mem::replace(&mut separator, "/"));
         push_escaped(&mut joined, part);

@@ -48,13 +48,13 @@ pub(super) struct Data {
 impl Data {
     pub(super) fn dir(&self) -> DataDir {
         let dir = DataDir::new(&self.path);
-        match self.short_log {
-            false => dir,
-            true => dir
-                .checkpoint_bytes(64 << 10)
+        if self.short_log {
+            dir.checkpoint_bytes(64 << 10)
                 .checkpoint_interval(Duration::from_millis(100))
                 .log_kept_bytes(64 << 10)
-                .segment_bytes(256 << 10),
+                .segment_bytes(256 << 10)
+        } else {
+            dir
         }
     }
 }
@@ -78,7 +78,9 @@ pub(super) async fn serve(application: &Application, options: NodeOptions) -> Ou
     // Join tokens are exchanged for certificates, so only nodes with TLS serve enrolment.
     let (builder, routes) = match &options.storage {
         Storage::Cluster(member, _) if member.has_tls(given) => {
-            let (member, id, given) = (member.clone(), application.cluster_id, given.clone());
+            let member = member.clone();
+            let id = application.cluster_id;
+            let given = given.clone();
             let builder = builder.service(move |n| member.enrolment(n, id, &given));
             (builder, Enrolment::routes(routes))
         }

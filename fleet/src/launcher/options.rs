@@ -194,9 +194,10 @@ impl Options {
         let default_node = node.clone().unwrap_or_else(|| "node1".to_owned());
         let addresses = given.cluster.members.get()?.unwrap_or_default();
         let are_local = addresses.is_empty();
-        let members = match are_local {
-            true => Members::local(self.layout.port, count),
-            false => Members::parse(&addresses)?,
+        let members = if are_local {
+            Members::local(self.layout.port, count)
+        } else {
+            Members::parse(&addresses)?
         };
         let port = given.http.port.get()?;
         if self.layout.join {
@@ -208,7 +209,8 @@ impl Options {
             let address = own_address(&given, port, members.are_local())?;
             let mut member = members.joining_node(node, port, address);
             member.tls = self.layout.tls.clone();
-            let (name, dir) = (member.name.clone(), self.data(dir(&member.name)));
+            let name = member.name.clone();
+            let dir = self.data(dir(&member.name));
             let storage = Storage::Cluster(member, dir);
             return Ok(Task::RunNode(NodeOptions { name, storage, with_parent, settings }));
         }
@@ -268,7 +270,8 @@ impl Options {
             )
             .into());
         }
-        let (node, data_dir) = (given.node.name.get()?, given.node.data_dir.get()?);
+        let node = given.node.name.get()?;
+        let data_dir = given.node.data_dir.get()?;
         let parent = data_dir.clone().unwrap_or_else(|| application.default_dir.clone());
         let members = Members::local(self.layout.port, self.layout.count());
         // With `--nodes 1`, the settings have a port.

@@ -124,9 +124,10 @@ pub(super) fn forwarded(arguments: impl Iterator<Item = OsString>) -> Vec<OsStri
 
 /// Never returns `Open`: authentication or a layer of the routes may reject the status request.
 pub(super) fn status_access(settings: &Settings) -> StatusAccess {
-    match settings.has_https() {
-        true => StatusAccess::Closed,
-        false => StatusAccess::Operator(settings.variables().clone()),
+    if settings.has_https() {
+        StatusAccess::Closed
+    } else {
+        StatusAccess::Operator(settings.variables().clone())
     }
 }
 
@@ -140,7 +141,8 @@ fn list(local: &LocalCluster, servers: &Servers, leader: Option<usize>, dashboar
             Some(pid) => format!("process {pid}{role}"),
             None => "has exited".to_owned(),
         };
-        let (name, port) = (server.options().label(), server.address().port());
+        let name = server.options().label();
+        let port = server.address().port();
         // Writing to a string cannot fail.
         let _ = writeln!(text, "  {name}  {scheme}://localhost:{port}   {state}");
     }
@@ -156,14 +158,17 @@ fn welcome(
     lists: &[String],
 ) -> String {
     let scheme = if cluster.has_https { "https" } else { "http" };
-    let (title, count) = (application.title, cluster.ports.len());
+    let title = application.title;
+    let count = cluster.ports.len();
     let whole = match lists.len() {
         1 => "one cluster".to_owned(),
         shards => format!("{shards} shards"),
     };
     let own = (application.welcome)(cluster);
     let own = if own.is_empty() { own } else { format!("{}\n\n", own.trim_end()) };
-    let (first, dir, lists) = (cluster.ports[0], dir.display(), lists.join("\n"));
+    let first = cluster.ports[0];
+    let dir = dir.display();
+    let lists = lists.join("\n");
     let mut text = format!(
         "{title} is running: {count} processes form {whole}.
 

@@ -79,7 +79,8 @@ fn each_setting_arrives_in_each_spelling() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("secret").display().to_string();
     for (index, setting) in SETTINGS.all().into_iter().enumerate() {
-        let (path, variable) = (setting.path(), setting.variable());
+        let path = setting.path();
+        let variable = setting.variable();
         let line = |value: &str| format!("{path} = '{value}'");
         let value = values.into_iter().find(|it| by_loader(&line(it), &[]).is_ok()).expect(path);
         let check = |text: &str, variables: &[(&str, &str)]| {
@@ -295,7 +296,8 @@ fn the_setup_gets_the_section_of_the_program_and_runs_only_where_services_are_ne
             .run();
         (code == ExitCode::SUCCESS, connected.try_recv().ok())
     };
-    let (valid, misspelled) = ("shop.database = 'orders'", "shop.databse = 'orders'");
+    let valid = "shop.database = 'orders'";
+    let misspelled = "shop.databse = 'orders'";
     for arguments in [&["shop", "--nodes", "1", "--memory"][..], &["shop", "sagas", "check"]] {
         assert_eq!(run(arguments, valid), (false, Some("orders".to_owned())));
         assert_eq!(run(arguments, misspelled), (false, None));

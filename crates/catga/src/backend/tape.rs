@@ -224,7 +224,8 @@ impl Servers {
     #[cfg(feature = "postgres")]
     #[must_use]
     pub fn listen(mut self, address: std::net::SocketAddr) -> Self {
-        (self.links.listen, self.links.is_only_for_peers) = (Some(address), false);
+        self.links.listen = Some(address);
+        self.links.is_only_for_peers = false;
         self
     }
 
@@ -239,7 +240,8 @@ impl Servers {
     #[cfg(feature = "postgres")]
     #[must_use]
     pub fn listen_for_peers(mut self, address: impl Into<std::net::SocketAddr>) -> Self {
-        (self.links.listen, self.links.is_only_for_peers) = (Some(address.into()), true);
+        self.links.listen = Some(address.into());
+        self.links.is_only_for_peers = true;
         self
     }
 
@@ -300,7 +302,8 @@ fn required_postgres(
 #[cfg(feature = "nats")]
 impl From<Nats> for Servers {
     fn from(nats: Nats) -> Self {
-        let (application, settings) = (nats.application.clone(), Arc::clone(&nats.settings));
+        let application = nats.application.clone();
+        let settings = Arc::clone(&nats.settings);
         Self { application, ..Self::new(Kind::Nats(Box::new(nats)), settings) }
     }
 }

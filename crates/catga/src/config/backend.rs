@@ -44,8 +44,8 @@ pub(super) fn apply(config: &Config, node: &mut Overridable) {
 /// Replaces the backend of `node`, and returns the settings that it has used.
 fn choose(config: &Config, node: &mut Overridable) -> Result<Vec<&'static str>, StartFault> {
     let settings = config.framework();
-    let (cluster, data) =
-        (node.backend.get::<Cluster>().cloned(), node.backend.get::<DataDir>().cloned());
+    let cluster = node.backend.get::<Cluster>().cloned();
+    let data = node.backend.get::<DataDir>().cloned();
     #[cfg(feature = "servers")]
     let (servers, data) = crate::Servers::of_backend(&node.backend, data);
     #[cfg(not(feature = "servers"))]

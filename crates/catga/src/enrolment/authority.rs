@@ -61,7 +61,8 @@ impl Authority {
         };
         let found = cas.iter().find_map(|ca| Some((ca.clone(), subject(ca)?)));
         let (ca, subject) = found.ok_or_else(|| {
-            let (ca, key) = (ca.display(), key.display());
+            let ca = ca.display();
+            let key = key.display();
             format!("the key in {key} belongs to no certificate in {ca}")
         })?;
         let mut params = CertificateParams::default();

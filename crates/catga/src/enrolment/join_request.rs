@@ -58,7 +58,8 @@ impl JoinRequest {
         }
         let node_key = Base64(key.public_key_raw().try_into().map_err(|_| JoinError::Key)?);
         let signature = SignedFields { cluster, name, node_key: &node_key }.sign(token.pair());
-        let (public, name) = (token.public_key(), name.to_owned());
+        let public = token.public_key();
+        let name = name.to_owned();
         let uri = certificate_name(cluster, &name);
         let request = IssueCertificate { token: public, name, node_key, signature };
         Ok(Self { request, uri, ca: token.ca(), key })

@@ -49,7 +49,8 @@ mod tests {
     fn a_signature_is_valid_only_for_its_statement() {
         let token = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("a seed");
         let public = Base64(token.public_key().as_ref().try_into().expect("32 bytes"));
-        let (key, other) = (Base64([1; 32]), Base64([2; 32]));
+        let key = Base64([1; 32]);
+        let other = Base64([2; 32]);
         let statement = SignedFields { cluster: "shop", name: "node4", node_key: &key };
         let signature = statement.sign(&token);
         assert!(statement.verify(&public, &signature));

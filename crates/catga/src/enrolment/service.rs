@@ -92,7 +92,8 @@ impl Enrolment {
     }
 
     fn is_member(&self, name: &str) -> Result<bool, Fault> {
-        let (name, status) = (NodeName::new(name), self.node.get()?.cluster().status());
+        let name = NodeName::new(name);
+        let status = self.node.get()?.cluster().status();
         Ok(status.members.iter().any(|member| member.name == name))
     }
 }
@@ -157,7 +158,8 @@ impl Enrolment {
         node.send(RedeemJoinToken { request: cmd.clone() }).await?;
         let serial = u128::from(host.random()) << 64 | u128::from(host.random());
         let issued = signer.sign(&self.cluster, &cmd, now, serial).map_err(cannot)?;
-        let (token, until) = (cmd.token, issued.expires_at);
+        let token = cmd.token;
+        let until = issued.expires_at;
         tracing::info!(node = cmd.name, %token, %until, "signed a certificate for a join token");
         Ok(issued)
     }

@@ -184,7 +184,8 @@ fn encrypt_for(
     let mut encrypted = Vec::with_capacity(NONCE_LEN + text.len() + AES_256_GCM.tag_len());
     encrypted.extend(nonce);
     encrypted.extend(text);
-    let (nonce, aad) = (Nonce::assume_unique_for_key(nonce), Aad::from(person.as_bytes()));
+    let nonce = Nonce::assume_unique_for_key(nonce);
+    let aad = Aad::from(person.as_bytes());
     let tag = key.seal_in_place_separate_tag(nonce, aad, &mut encrypted[NONCE_LEN..]);
     // Fails for more than 64 GiB.
     encrypted.extend(tag.map_err(|_| CipherError::Corrupt)?.as_ref());
@@ -193,7 +194,8 @@ fn encrypt_for(
 
 fn decrypt_for(key: &LessSafeKey, person: &str, encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
     let (nonce, text) = encrypted.split_first_chunk().ok_or(CipherError::Corrupt)?;
-    let (nonce, aad) = (Nonce::assume_unique_for_key(*nonce), Aad::from(person.as_bytes()));
+    let nonce = Nonce::assume_unique_for_key(*nonce);
+    let aad = Aad::from(person.as_bytes());
     let mut text = text.to_vec();
     let opened = key.open_in_place(nonce, aad, &mut text).map_err(|_| CipherError::Corrupt)?;
     let length = opened.len();
@@ -245,7 +247,8 @@ mod tests {
     #[test]
     fn data_is_decrypted_only_for_its_person() -> Result<(), CipherError> {
         let keys = keys(ONE);
-        let (ann, bob) = (keys.create_key("ann")?, keys.create_key("bob")?);
+        let ann = keys.create_key("ann")?;
+        let bob = keys.create_key("bob")?;
         let encrypted = keys.encrypt("ann", &ann, b"Main Street 1")?;
         assert_eq!(encrypted, keys.encrypt("ann", &ann, b"Main Street 1")?);
         assert_ne!(encrypted, keys.encrypt("ann", &ann, b"Main Street 2")?);

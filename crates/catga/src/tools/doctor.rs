@@ -35,7 +35,8 @@ where
     let check =
         |fault: StartFault| MachineCheck::new("options", Severity::Error, format!("{fault}"));
     let mut checks: Vec<_> = faults.into_iter().map(check).collect();
-    let (host, needs) = (TokioHost::current(), MachineNeeds::from(backend));
+    let host = TokioHost::current();
+    let needs = MachineNeeds::from(backend);
     let cluster = (backend as &dyn Any).downcast_ref::<crate::Cluster>();
     if let Some(cluster) = cluster.filter(|_| checks.is_empty()) {
         checks.extend(cluster.check_start(&host).await);
@@ -80,7 +81,8 @@ pub async fn check_backups(backups: &Backups, data_dir: &Path) -> MachineCheck {
 }
 
 async fn backup_problem(backups: &Backups, data_dir: &Path) -> Option<String> {
-    let (host, dir) = (TokioHost::current(), backups.dir());
+    let host = TokioHost::current();
+    let dir = backups.dir();
     if Backups::is_url(dir) {
         let prepared = super::locate(backups.clone()).prepare(&host.files()).await;
         return prepared.err().map(|error| error.to_string());

@@ -119,7 +119,8 @@ async fn restore_journal(
 /// When `dir` is not the directory of a node whose journal is on servers, its file of lost entries is corrupt, or `out`
 /// fails. Also after the last line, when the store has lost further effects that the node cannot list.
 pub fn lost_entries(dir: impl AsRef<Path>, out: &mut dyn Write) -> Result<u64, Error> {
-    let (dir, mut count) = (dir.as_ref(), 0);
+    let dir = dir.as_ref();
+    let mut count = 0;
     owner(&Disk, dir)?;
     for lost in catga_tape::DataDir::lost_entries(&Disk, dir)? {
         let place = lost.index.index;

@@ -78,7 +78,8 @@ impl CalleeOptions {
         };
         let advice = |why: String| why.replace(TRUST_ADVICE, "add --trust-network");
         transport.check().map_err(|why| invalid(advice(why)))?;
-        let (application, host) = (application.trim().to_owned(), Arc::new(TokioHost::current()));
+        let application = application.trim().to_owned();
+        let host = Arc::new(TokioHost::current());
         Ok(Callee { application, transport, host, wait: Duration::from_secs(wait) })
     }
 }

@@ -57,9 +57,11 @@ impl Client {
     ) -> Result<Answered, RequestError> {
         let mut last = "the first attempt got no response".to_owned();
         let attempts = async {
-            let (mut retries, mut lost) = (0, 0);
+            let mut retries = 0;
+            let mut lost = 0;
             loop {
-                let (server, sent) = (self.server(), Instant::now());
+                let server = self.server();
+                let sent = Instant::now();
                 last = match self.send(call).await {
                     Ok(answer) if !is_retried(call, &answer) => {
                         return Ok(Answered { answer, server, sent, retries, lost });
@@ -142,9 +144,12 @@ mod tests {
 
     #[tokio::test]
     async fn an_attempt_is_repeated_only_if_that_is_safe_and_may_help() {
-        let (get, unkeyed) = (Call::get("/"), Call::delete("/"));
-        let (keyed, blank) = (unkeyed.clone().keyed("k"), unkeyed.clone().keyed(""));
-        let (expired, running) = (r#"{"retryable":false}"#, r#"{"code":"saga-running"}"#);
+        let get = Call::get("/");
+        let unkeyed = Call::delete("/");
+        let keyed = unkeyed.clone().keyed("k");
+        let blank = unkeyed.clone().keyed("");
+        let expired = r#"{"retryable":false}"#;
+        let running = r#"{"code":"saga-running"}"#;
         // The status, the retries and the lost attempts.
         for (call, first, expected) in [
             (&keyed, LOST, Some((200, 1, 1))),

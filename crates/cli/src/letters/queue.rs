@@ -171,8 +171,10 @@ impl Queue {
 
     /// Retries `letters`, `rate` a second, until one fails again.
     pub(super) async fn retry(&mut self, letters: Vec<Chosen>, rate: u32, output: Output) -> Done {
-        let (count, mut tally) = (letters.len(), Tally::default());
-        let (mut waiting, mut failed) = (Vec::new(), None);
+        let count = letters.len();
+        let mut tally = Tally::default();
+        let mut waiting = Vec::new();
+        let mut failed = None;
         // Wait for the first retry alone, to see whether the cause is gone.
         let mut room = 0;
         for letter in letters {

@@ -71,13 +71,16 @@ impl Selection {
         sagas.retain(|it| self.principal.is_none() || it.name.principal == self.principal);
         if sagas.is_empty() && changed == 0 {
             let command = &self.command;
-            return Err(match self.all_paused {
-                true => format!("found no paused saga of `{command}`; see `sagas list`"),
-                false => format!("found no saga of `{command}` in this group; see `sagas groups`"),
+            return Err(if self.all_paused {
+                format!("found no paused saga of `{command}`; see `sagas list`")
+            } else {
+                format!("found no saga of `{command}` in this group; see `sagas groups`")
             }
             .into());
         }
-        let (mut recorded, mut rejected, count) = (0, Vec::new(), sagas.len() + changed);
+        let mut recorded = 0;
+        let mut rejected = Vec::new();
+        let count = sagas.len() + changed;
         for saga in sagas {
             let stopped = |why: CommandError| {
                 why.within(&format!("stopped at {saga}, after {recorded} of {count}"))
@@ -112,7 +115,8 @@ impl Selection {
             None => "state=paused".to_owned(),
         };
         let seen = parameter("seen", self.moment.as_deref());
-        let (mut sagas, mut next) = (Vec::new(), Some(String::new()));
+        let mut sagas = Vec::new();
+        let mut next = Some(String::new());
         while let Some(from) = next {
             let path = format!("/cluster/sagas?{filter}{seen}&from={}", encoded(&from));
             let page = node.get(&path).await?;

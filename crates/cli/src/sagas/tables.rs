@@ -38,12 +38,11 @@ pub(super) fn groups(found: &Value) -> String {
         }
         None => "no blocked or failing sagas were found".to_owned(),
     };
-    match found["complete"] == false {
-        true => {
-            table
-                + "\nThe search was cut short, so there are at least these. Narrow it with --command or --key."
-        }
-        false => table,
+    if found["complete"] == false {
+        table
+            + "\nThe search was cut short, so there are at least these. Narrow it with --command or --key."
+    } else {
+        table
     }
 }
 

@@ -18,20 +18,23 @@ pub(super) async fn read(api: &mut NodeApi) -> Value {
 }
 
 fn summary(nodes: &Value) -> Value {
-    let (mut problems, mut silent) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut silent = Vec::new();
     for member in items(&nodes["nodes"]).iter().filter(|it| it["report"].is_null()) {
         let is_gone = matches!(text(&member["missing"]), "silent" | "stopping");
         let message = if is_gone { "it does not answer" } else { "its findings are unknown" };
         silent.extend(is_gone.then_some(&member["name"]));
-        let (code, nodes) = (&member["missing"], [&member["name"]]);
+        let code = &member["missing"];
+        let nodes = [&member["name"]];
         problems.push(
             json!({ "code": code, "nodes": nodes, "message": message, "needsOperator": is_gone }),
         );
     }
     let is_complete = problems.is_empty() && nodes["unasked"] == 0;
     for finding in items(&nodes["findings"]) {
-        let (code, node, parameters) =
-            (text(&finding["code"]), &finding["node"], &finding["parameters"]);
+        let code = text(&finding["code"]);
+        let node = &finding["node"];
+        let parameters = &finding["parameters"];
         if code == FindingCode::MemberUnreachable.as_str()
             && silent.contains(&&parameters["member"])
         {
@@ -52,7 +55,8 @@ fn summary(nodes: &Value) -> Value {
 
 /// A line about the `cluster`, and one for each problem.
 pub(super) fn lines(cluster: &Value) -> String {
-    let (state, problems) = (text(&cluster["state"]), items(&cluster["problems"]));
+    let state = text(&cluster["state"]);
+    let problems = items(&cluster["problems"]);
     let mut lines = match (state, problems.iter().filter(|it| it["needsOperator"] == true).count())
     {
         ("unknown", _) => format!("Only this node was checked: {}", text(&cluster["detail"])),

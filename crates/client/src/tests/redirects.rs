@@ -4,7 +4,9 @@ use crate::{Client, Error};
 
 #[tokio::test]
 async fn only_the_same_origin_gets_credentials_and_no_body_is_dropped() {
-    let (url, other, (closed, _socket)) = (server().await, server().await, closed_port());
+    let url = server().await;
+    let other = server().await;
+    let (closed, _socket) = closed_port();
     let client = Client::new(connector()).follow_redirects();
     let post = async |path: &str| post(&client, &format!("{url}/{path}")).await;
     for (path, has_key) in [("308?/", true), (&format!("307?{other}/307?{url}"), false)] {

@@ -158,7 +158,8 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
         if name == secret::TYPE_NAME {
             self.rules.is_secret = true;
             // An item of a list is listed before its type is known.
-            let (path, listing) = (self.key.to_string(), &mut self.reader.listing);
+            let path = self.key.to_string();
+            let listing = &mut self.reader.listing;
             listing.iter_mut().filter(|it| it.path == path).for_each(crate::ListedSetting::hide);
         }
         visitor.visit_newtype_struct(self)
@@ -171,7 +172,8 @@ impl<'de> Deserializer<'de> for &mut SettingDeserializer<'_, '_> {
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
         let items = self.items()?;
-        let (count, items) = (items.len(), Children::new(self.reader, items));
+        let count = items.len();
+        let items = Children::new(self.reader, items);
         if count > len {
             return Err(Error::Invalid(format!("it must have {len} items, and has {count}")));
         }

@@ -21,7 +21,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     };
     let mut errors = Errors::default();
     let mut name: Option<LitStr> = None;
-    let (mut ended, mut snapshots) = (None, None);
+    let mut ended = None;
+    let mut snapshots = None;
     let mut attribute = Options::new(FOLD.attribute, &["name", "ended", "snapshots"]);
     attribute.read(options, &mut errors, |option, input| {
         match option.to_string().as_str() {
@@ -63,11 +64,10 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         }
     });
     // A past schema may be upcast to several events, which are folded in the order of their methods.
-    let (state_argument, fold) = match steps.is_empty() {
-        true => {
-            (quote!(_state), quote!(::core::result::Result::Err(#root::FoldError::unknown(event))))
-        }
-        false => (
+    let (state_argument, fold) = if steps.is_empty() {
+        (quote!(_state), quote!(::core::result::Result::Err(#root::FoldError::unknown(event))))
+    } else {
+        (
             quote!(mut state),
             quote! {
                 let mut is_folded = false;
@@ -79,7 +79,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
                     _ => ::core::result::Result::Err(#root::FoldError::unknown(event)),
                 }
             },
-        ),
+        )
     };
     let place_of = has_constructor.then(|| place_of(&root, &steps));
     // An aggregate without methods only names streams, which may have any event.
@@ -213,10 +213,8 @@ fn folds(
             ::core::result::Result::Ok(state)
         }
     };
-    let meta = match meta.is_some() || *constructs || has_constructor {
-        true => quote!(meta),
-        false => quote!(_meta),
-    };
+    let meta =
+        if meta.is_some() || *constructs || has_constructor { quote!(meta) } else { quote!(_meta) };
     quote! {
         #(#cfgs)*
         impl #root::plumbing::Folds<#event> for #state {

@@ -23,7 +23,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let mut name: Option<LitStr> = None;
     let mut number: Option<LitInt> = None;
-    let (mut has_checkpoints, mut needs_forgotten) = (true, true);
+    let mut has_checkpoints = true;
+    let mut needs_forgotten = true;
     let mut accept: Option<LitStr> = None;
     let mut attribute = Options::new(
         FOLD.attribute,

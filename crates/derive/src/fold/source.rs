@@ -14,7 +14,8 @@ const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 /// The hash is stored, so it must not depend on how a compiler prints tokens.
 fn fold_hashes(block: &ItemImpl) -> Vec<u64> {
     let hashes = methods(block).map(|method| {
-        let (event, body) = (event_type(method), &method.block);
+        let event = event_type(method);
+        let body = &method.block;
         // FNV is almost linear, so the sums of swapped bodies could be equal without this mix.
         let hash = extend(FNV_BASIS, quote!(#event #body));
         (hash ^ (hash >> 32)).wrapping_mul(FNV_BASIS)
@@ -33,7 +34,9 @@ pub(super) fn index_hash(ImplItemFn { sig, block, .. }: &ImplItemFn) -> u64 {
 
 /// Generates the constants by which a node compares the folds with those of a stored view.
 pub(crate) fn proof_constants(block: &ItemImpl, accept: Option<&LitStr>) -> TokenStream {
-    let (sum, hashes, accept) = (folds_hash(block), fold_hashes(block), accept.into_iter());
+    let sum = folds_hash(block);
+    let hashes = fold_hashes(block);
+    let accept = accept.into_iter();
     quote! {
         const FOLDS_HASH: u64 = #sum;
         const FOLD_HASHES: &'static [u64] = &[#(#hashes),*];
@@ -79,7 +82,8 @@ fn extend(hash: u64, tokens: TokenStream) -> u64 {
 pub(crate) fn statements(block: &ItemImpl) -> Vec<TokenStream> {
     let mut all = Vec::new();
     for method in methods(block) {
-        let (mut found, cfgs) = (Vec::new(), cfgs(method));
+        let mut found = Vec::new();
+        let cfgs = cfgs(method);
         // A body with a `cfg` may have statements for another database.
         if collect(method.block.to_token_stream(), &mut found).is_some() {
             all.extend(found.iter().map(|sql| quote!(#(#cfgs)* #sql)));

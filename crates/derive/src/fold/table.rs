@@ -24,7 +24,8 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         Err(tokens) => return tokens,
     };
     let mut errors = Errors::default();
-    let (mut name, mut number): (Option<LitStr>, Option<LitInt>) = (None, None);
+    let mut name: Option<LitStr> = None;
+    let mut number: Option<LitInt> = None;
     let mut schema: Option<LitStr> = None;
     let mut needs_forgotten = true;
     let mut accept: Option<LitStr> = None;
@@ -82,8 +83,10 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             }
         }
     });
-    let (proof, statements) = (proof_constants(&block, accept.as_ref()), statements(&block));
-    let (assertion, visits) = (assertion(&root, &steps), visits(&root, &steps));
+    let proof = proof_constants(&block, accept.as_ref());
+    let statements = statements(&block);
+    let assertion = assertion(&root, &steps);
+    let visits = visits(&root, &steps);
     quote! {
         #block
         #errors

@@ -213,7 +213,8 @@ fn check_answer(answer: &Type, errors: &mut Errors) -> bool {
     if last(error).is_some_and(|last| last.ident == "Failure") {
         return true;
     }
-    let (reply, error) = (reply.to_token_stream(), error.to_token_stream());
+    let reply = reply.to_token_stream();
+    let error = error.to_token_stream();
     errors.on(
         answer,
         format!(

@@ -125,7 +125,8 @@ impl Engine<MemoryState> {
     fn read_keys(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former_ms = 0;
         for _ in 0..from.count(56, "keys")? {
-            let (scope, key) = (from.text("key")?.to_owned(), from.text("key")?.to_owned());
+            let scope = from.text("key")?.to_owned();
+            let key = from.text("key")?.to_owned();
             let key = IdempotencyKey { scope, key };
             let id = read_id(from)?;
             let recorded = self.read_recorded(from)?.ok_or(corrupt("key"))?;
@@ -158,7 +159,8 @@ impl Engine<MemoryState> {
             let version = from.number_to(NUMBER_MAX, "stream")?;
             let offset = self.read_offset(from)?;
             let message = read_id(from)?;
-            let (term, sequence) = (from.number("stream")?, from.number("stream")?);
+            let term = from.number("stream")?;
+            let sequence = from.number("stream")?;
             let writer = AttemptId { message, term, sequence };
             let head = StreamHead { version, offset, writer };
             self.state.put_stream(&StreamName::from_stored(name), head);
@@ -183,9 +185,12 @@ impl Engine<MemoryState> {
     fn read_key_heads(&mut self, from: &mut ByteReader<'_>) -> Result<()> {
         let mut former = None;
         for _ in 0..from.count(56, "keys")? {
-            let (scope, key) = (from.text("key")?, from.text("key")?);
-            let (id, offset) = (read_id(from)?, self.read_offset(from)?);
-            let (payload_hash, expires_ms) = (from.number("key")?, from.number("key")?);
+            let scope = from.text("key")?;
+            let key = from.text("key")?;
+            let id = read_id(from)?;
+            let offset = self.read_offset(from)?;
+            let payload_hash = from.number("key")?;
+            let expires_ms = from.number("key")?;
             let head = KeyHead { id, offset, payload_hash, expires_ms };
             if former.replace((scope, key)) >= Some((scope, key)) || !head.is_live(self.time_ms) {
                 return Err(corrupt("key"));
@@ -214,7 +219,8 @@ impl Engine<MemoryState> {
 }
 
 fn read_id(from: &mut ByteReader<'_>) -> Result<MessageId> {
-    let (session, sequence) = (from.number("id")?, from.number("id")?);
+    let session = from.number("id")?;
+    let sequence = from.number("id")?;
     Ok(MessageId::new(SessionId(session), sequence))
 }
 

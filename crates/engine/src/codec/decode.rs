@@ -110,8 +110,11 @@ impl Decoder<'_> {
 
     fn event(&mut self, field: &Field<'_>) -> Result<NewEvent> {
         use layout::event::*;
-        let (mut stream, mut name, mut schema) = (None, "", 0);
-        let (mut tags, mut payload) = (Vec::new(), Bytes::new());
+        let mut stream = None;
+        let mut name = "";
+        let mut schema = 0;
+        let mut tags = Vec::new();
+        let mut payload = Bytes::new();
         let mut fields = field.fields()?;
         while let Some(field) = fields.next()? {
             match field.number {
@@ -123,13 +126,15 @@ impl Decoder<'_> {
                 _ => {}
             }
         }
-        let (stream, name) = (named(stream)?, name.to_owned().into());
+        let stream = named(stream)?;
+        let name = name.to_owned().into();
         Ok(NewEvent { stream, name, schema, tags, payload })
     }
 
     fn record(&mut self, field: &Field<'_>) -> Result<RecordWrite> {
         use layout::record::*;
-        let (mut key, mut value) = (None, None);
+        let mut key = None;
+        let mut value = None;
         let mut fields = field.fields()?;
         while let Some(field) = fields.next()? {
             match field.number {
@@ -167,7 +172,8 @@ impl Decoder<'_> {
 
     fn expected(&mut self, field: &Field<'_>) -> Result<(StreamName, Option<u64>)> {
         use layout::expected::*;
-        let (mut name, mut number) = (None, None);
+        let mut name = None;
+        let mut number = None;
         let mut fields = field.fields()?;
         while let Some(field) = fields.next()? {
             match field.number {
@@ -181,7 +187,8 @@ impl Decoder<'_> {
 
     fn written_by(&mut self, field: &Field<'_>) -> Result<Condition> {
         use layout::written_by::*;
-        let (mut stream, mut attempt) = (None, AttemptId::default());
+        let mut stream = None;
+        let mut attempt = AttemptId::default();
         let mut fields = field.fields()?;
         while let Some(field) = fields.next()? {
             match field.number {
@@ -227,7 +234,8 @@ fn tag(field: &Field<'_>) -> Result<Tag> {
 
 fn tag_quiet(field: &Field<'_>) -> Result<Condition> {
     use layout::expected::*;
-    let (mut name, mut after) = (None, Offset::ZERO);
+    let mut name = None;
+    let mut after = Offset::ZERO;
     let mut fields = field.fields()?;
     while let Some(field) = fields.next()? {
         match field.number {
@@ -304,7 +312,8 @@ fn directive(field: &Field<'_>) -> Result<Directive> {
 
 fn open_session(field: &Field<'_>) -> Result<Directive> {
     use layout::open_session::*;
-    let (mut node, mut nonce) = (String::new(), 0);
+    let mut node = String::new();
+    let mut nonce = 0;
     let mut fields = field.fields()?;
     while let Some(field) = fields.next_rare()? {
         match field.number {
@@ -346,7 +355,10 @@ fn metadata(field: &Field<'_>) -> Result<Metadata> {
 
 fn trace(field: &Field<'_>) -> Result<TraceContext> {
     use layout::trace::*;
-    let (mut high, mut low, mut span_id, mut flags) = (0, 0, 0, 0);
+    let mut high = 0;
+    let mut low = 0;
+    let mut span_id = 0;
+    let mut flags = 0;
     let mut fields = field.fields()?;
     while let Some(field) = fields.next()? {
         match field.number {

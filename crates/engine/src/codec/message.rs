@@ -93,9 +93,11 @@ impl MessageWriter {
     /// Writes the length of the last message, for which the wrong number of bytes is `reserved`. That moves the
     /// message, which is cheaper than measuring all messages first.
     fn replace_length(&mut self, at: usize, reserved: usize) {
-        let (start, end) = (at + reserved, self.0.len());
+        let start = at + reserved;
+        let end = self.0.len();
         self.varint((end - start) as u64);
-        let (mut varint, bytes) = ([0; 10], self.0.len() - end);
+        let mut varint = [0; 10];
+        let bytes = self.0.len() - end;
         varint[..bytes].copy_from_slice(&self.0[end..]);
         self.0.copy_within(start..end, at + bytes);
         self.0[at..at + bytes].copy_from_slice(&varint[..bytes]);

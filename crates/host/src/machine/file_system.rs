@@ -91,10 +91,12 @@ fn mount_of(dir: &Path, mounts: &str) -> Option<Mount> {
 fn read(line: &str) -> Option<Mount> {
     let (mount, file_system) = line.split_once(" - ")?;
     let mut fields = mount.split(' ').skip(4);
-    let (at, options) = (fields.next()?, fields.next()?);
+    let at = fields.next()?;
+    let options = fields.next()?;
     let mut file_system = file_system.split(' ');
-    let (kind, _source, super_options) =
-        (file_system.next()?, file_system.next()?, file_system.next()?);
+    let kind = file_system.next()?;
+    let _source = file_system.next()?;
+    let super_options = file_system.next()?;
     let is_read_only = |options: &str| options.split(',').any(|option| option == "ro");
     Some(Mount {
         at: unescaped(at).into(),

@@ -20,7 +20,8 @@ pub(super) fn check(dir: &Path) -> MachineCheck {
 }
 
 fn evaluate(stream: &Metadata, path: Option<PathBuf>, data_dir: &Path) -> (Severity, String) {
-    let (kind, path) = (stream.file_type(), path.unwrap_or_default());
+    let kind = stream.file_type();
+    let path = path.unwrap_or_default();
     let path = path.display();
     let found = if kind.is_fifo() {
         "standard error is a pipe".to_owned()

@@ -34,7 +34,8 @@ impl<'a> Certificate<'a> {
     }
 
     pub(super) fn is_signed_by(&self, ca: &TrustAnchor<'_>, algorithms: &[Algorithm]) -> bool {
-        let (signed, signature) = (self.0.tbs_certificate.as_ref(), &self.0.signature_value.data);
+        let signed = self.0.tbs_certificate.as_ref();
+        let signature = &self.0.signature_value.data;
         // rustls names an algorithm by its bytes, which follow the signed part.
         let algorithm = content(self.0.as_raw()).strip_prefix(signed).map(content);
         let named = algorithms.iter().filter(|it| Some(&*it.signature_alg_id()) == algorithm);

@@ -28,9 +28,11 @@ impl ResolvesClientCert for Identity {
 
 /// Compares the keys itself, since rustls cannot read a certificate of version 1, which many servers accept.
 pub(super) fn read(chain_file: &Path, key_file: &Path) -> Result<CertifiedKey, String> {
-    let (chain, key) = (read_certificates(chain_file)?, read_private_key(key_file)?);
+    let chain = read_certificates(chain_file)?;
+    let key = read_private_key(key_file)?;
     let unusable = |why: &str| {
-        let (chain, key) = (chain_file.display(), key_file.display());
+        let chain = chain_file.display();
+        let key = key_file.display();
         format!("{key} is not a usable key of the certificate in {chain}: {why}")
     };
     let key = provider().key_provider.load_private_key(key).map_err(|_| {

@@ -81,7 +81,8 @@ impl Trust {
         if may_be_legacy && certificate.has_common_name(server) {
             return Ok(());
         }
-        let (name, own) = (server.to_str(), certificate.common_name().unwrap_or_default());
+        let name = server.to_str();
+        let own = certificate.common_name().unwrap_or_default();
         let kind = if matches!(server, ServerName::DnsName(_)) { "DNS" } else { "IP" };
         Err(refusal(format!(
             "certificate not valid for name {name:?}: it has only the common name {own:?}, so issue it with \

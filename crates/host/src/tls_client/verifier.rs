@@ -44,9 +44,10 @@ impl ServerCertVerifier for Verifier {
         };
         let schemes = self.algorithms.mapping.iter().filter(|(it, _)| *it == signed.scheme);
         let algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        match has_signed(content(certificate.key()), algorithms, message, signed.signature()) {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if has_signed(content(certificate.key()), algorithms, message, signed.signature()) {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 

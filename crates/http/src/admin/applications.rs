@@ -91,8 +91,8 @@ async fn resume(request: &mut AdminRequest) -> Answer {
 }
 
 async fn hand_over(request: &mut AdminRequest) -> Answer {
-    let (application, prefixes) =
-        (request.param("application"), request.query.texts(WITH_SENDS.name));
+    let application = request.param("application");
+    let prefixes = request.query.texts(WITH_SENDS.name);
     let import = request.checked()?.node.import(application.trim());
     let directory = BackupDirectory::of(request)?;
     let backups = directory.backups.clone();

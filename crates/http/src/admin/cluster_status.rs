@@ -115,7 +115,8 @@ pub(crate) struct Journal {
 }
 
 pub(crate) fn router(node: &Node, drain: &DrainState) -> Router {
-    let (node, drain) = (node.clone(), drain.clone());
+    let node = node.clone();
+    let drain = drain.clone();
     let handler = get(move |_| own_json(StatusCode::OK, &status(&node, drain.is_draining())));
     Router::new().route(OPERATION.path, handler)
 }

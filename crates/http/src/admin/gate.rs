@@ -38,9 +38,10 @@ pub(super) fn guarded(handler: Handler, operation: &BuiltIn, guard: &Arc<Guard>)
     // outside of this layer, so it never admits a caller by stale state.
     let locally = from_fn(|request, next: Next| read_locally(next.run(request)));
     let handler = handler.on(&operation.method).route_layer(locally);
-    let handler = match operation.method.is_safe() {
-        true => handler,
-        false => handler.route_layer(from_fn_with_state((operation.name, gate.role), log_change)),
+    let handler = if operation.method.is_safe() {
+        handler
+    } else {
+        handler.route_layer(from_fn_with_state((operation.name, gate.role), log_change))
     };
     handler.route_layer(from_fn_with_state(gate, admit_operator))
 }

@@ -51,7 +51,8 @@ struct FindingBody {
 impl From<Finding> for FindingBody {
     fn from(finding: Finding) -> Self {
         let Finding { code, class, parameters, message, since, is_blocking, .. } = finding;
-        let (class, since) = (class.as_str(), since.to_string());
+        let class = class.as_str();
+        let since = since.to_string();
         Self { code, class, parameters, message, since, blocking: is_blocking }
     }
 }
@@ -90,7 +91,9 @@ pub(crate) fn pages(
         layers,
     });
     register_checks(node, access, tls);
-    let (ready, started, alive) = (state.clone(), state.clone(), state.clone());
+    let ready = state.clone();
+    let started = state.clone();
+    let alive = state.clone();
     let health =
         Handler::new(move |request| Box::pin(state.clone().health(request.into_parts().0)));
     let ready = Handler::new(move |request| Box::pin(ready.clone().ready(request.into_parts().0)));
@@ -221,7 +224,8 @@ impl HealthState {
     }
 
     fn body(&self, status: Status, reasons: Vec<String>) -> Health {
-        let (node, version) = (self.node.name().to_string(), self.version.clone());
+        let node = self.node.name().to_string();
+        let version = self.version.clone();
         Health { status, node: Some(node), version: Some(version), reasons, findings: None }
     }
 }

@@ -174,7 +174,8 @@ async fn effect(request: &mut AdminRequest) -> Answer {
     Parameters::of(&request.head).finish()?;
     let place = parameters::cursor(&request.param("position"))
         .map_err(|why| Rejection::invalid("position", why))?;
-    let (position, offset) = (place.position(), place.position().offset);
+    let position = place.position();
+    let offset = place.position().offset;
     let applied = request.node.position();
     if offset == Offset::ZERO || offset > applied.offset {
         let what =
@@ -190,7 +191,8 @@ async fn effect(request: &mut AdminRequest) -> Answer {
         .all_tenants()
         .after(beside(offset.0 - 1))
         .before(beside(offset.0 + 1));
-    let (mut all, mut views) = (Vec::new(), EventViews::default());
+    let mut all = Vec::new();
+    let mut views = EventViews::default();
     loop {
         let page = events.page(1000).await?;
         let is_wanted = |index| place.index().is_none_or(|wanted| wanted == index);
@@ -242,7 +244,8 @@ async fn read(mut events: Events, mut parameters: Parameters, request: &AdminReq
     }
     let page = events.page(limit).await?;
     let next = next.with(if is_back { "before" } else { "after" }, page.next);
-    let (mut events, mut views) = (Vec::new(), EventViews::default());
+    let mut events = Vec::new();
+    let mut views = EventViews::default();
     for event in &page.events {
         events.push(views.of(&request.node, event).await);
     }

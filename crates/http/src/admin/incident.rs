@@ -114,7 +114,9 @@ impl Selection {
         }
         let before =
             if name == "before" { end } else { Position { offset: end.offset.next(), ..end } };
-        let (mut found, mut bytes, mut streams) = (Vec::new(), 0, Vec::new());
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        let mut streams = Vec::new();
         for name in &self.streams {
             let stream = stream_named(node, name).await?;
             if streams.contains(&stream) {

@@ -112,7 +112,8 @@ async fn create(request: &mut AdminRequest) -> Answer {
         None => (request.query.one("name", name).unwrap_or_else(|| role.to_string()), lifetime),
     };
     let (pass, details) = request.checked()?.state.passes.create(&name, role, lifetime).await?;
-    let (id, expires) = (&details.id, details.expires_at);
+    let id = &details.id;
+    let expires = details.expires_at;
     tracing::info!(operator = request.operator(), id, name, %role, %expires, "a pass was created");
     Ok(own_json(StatusCode::CREATED, &NewPass { pass, details }))
 }
@@ -143,8 +144,9 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 
 fn name(text: &str) -> Result<String, String> {
     let name = text.trim();
-    match (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
-        true => Ok(name.to_owned()),
-        false => Err(format!("expected 1 to {NAME_BYTES_MAX} bytes without control characters")),
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
+        Ok(name.to_owned())
+    } else {
+        Err(format!("expected 1 to {NAME_BYTES_MAX} bytes without control characters"))
     }
 }

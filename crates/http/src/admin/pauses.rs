@@ -69,7 +69,8 @@ async fn list(request: &mut AdminRequest) -> Answer {
 }
 
 async fn pause(request: &mut AdminRequest) -> Answer {
-    let (name, reason) = (request.param("name"), request.query.text("reason").unwrap_or_default());
+    let name = request.param("name");
+    let reason = request.query.text("reason").unwrap_or_default();
     let pauses = request.checked()?.node.pauses();
     done(pauses.pause(kind(request)?, &name, request.operator(), &reason).await)
 }

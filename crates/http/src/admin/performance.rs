@@ -85,7 +85,8 @@ async fn advice(request: &mut AdminRequest) -> Answer {
 }
 
 async fn slow(request: &mut AdminRequest) -> Answer {
-    let (message, most) = (request.query.text(MESSAGE.name), SlowCommands::LIMIT_MAX);
+    let message = request.query.text(MESSAGE.name);
+    let most = SlowCommands::LIMIT_MAX;
     let limit = request.query.up_to(LIMIT.name, most as u64).map_or(most, |limit| limit as usize);
     let slow = request.checked()?.state.performance.slow(message, limit).await;
     if request.is_viewer() { found(&slow.for_viewers()) } else { found(&slow) }

@@ -60,14 +60,16 @@ pub(super) async fn serve(
     state: Arc<AdminState>,
     request: Request,
 ) -> Response {
-    let ((operation, handler), (mut head, given)) = (route, request.into_parts());
+    let (operation, handler) = route;
+    let (mut head, given) = request.into_parts();
     let path = match path_params(&mut head).await {
         _ if operation.params.is_empty() => None,
         Ok(path) => Some(path),
         Err(invalid) => return invalid.into_response(),
     };
     let trace = trace_in(&head.headers).unwrap_or_else(|| state.observer.new_trace());
-    let (node, mut body) = (state.observer.node.clone(), Bytes::new());
+    let node = state.observer.node.clone();
+    let mut body = Bytes::new();
     if operation.takes_body {
         let is_json = CallHeaders::read(&head.headers, true).sends_json;
         body = match body::read(&node, &head.headers, is_json, given, state.body_wait).await {
@@ -77,7 +79,8 @@ pub(super) async fn serve(
     } else {
         drop(given);
     }
-    let (query, sender) = (Parameters::untrimmed(&head), Operator::of(&head));
+    let query = Parameters::untrimmed(&head);
+    let sender = Operator::of(&head);
     let mut request = AdminRequest { state, node, head, path, body, trace, query, sender };
     // An operator acts for all tenants, also with a credential that names one.
     let answer = acting_for(None).scope(handler(&mut request)).await;

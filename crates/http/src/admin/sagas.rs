@@ -122,13 +122,15 @@ const SETTLE: BuiltIn = BuiltIn {
 
 /// The saga of the path and of the parameters `key` and `principal`. All other parameters must have been read.
 async fn saga(request: &mut AdminRequest) -> Result<SagaHandle<'_>, Rejection> {
-    let (command, in_path) = (request.param("command"), request.param("key"));
+    let command = request.param("command");
+    let in_path = request.param("key");
     let query = &mut request.query;
     let key = match &*in_path {
         "-" => query.text_or_empty(KEY.name),
         _ => query.one(KEY.name, |_| Err("needs `-` in place of the key in the path".to_owned())),
     };
-    let (key, principal) = (key.unwrap_or(in_path), query.text(PRINCIPAL.name));
+    let key = key.unwrap_or(in_path);
+    let principal = query.text(PRINCIPAL.name);
     let node = &request.checked()?.node;
     let of = |principal| node.sagas().get(command.trim(), &key, principal);
     // The parameter cannot tell the empty principal from none.
@@ -183,7 +185,8 @@ async fn accept(request: &mut AdminRequest) -> Answer {
 }
 
 async fn replace(request: &mut AdminRequest) -> Answer {
-    let (command, json) = (required(&mut request.query, WITH.name)?, body_text(request)?);
+    let command = required(&mut request.query, WITH.name)?;
+    let json = body_text(request)?;
     done(to_repair(request).await?.replace_json(&command, &json).await)
 }
 

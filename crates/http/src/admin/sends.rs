@@ -263,9 +263,10 @@ async fn list(request: &mut AdminRequest) -> Answer {
 
     let page = sends.find(&filter, &from, limit).await?;
     let items = page.items.into_iter();
-    found(&match request.is_viewer() {
-        true => object! { "items": items.map(ViewerSend::from).collect::<Vec<_>>() },
-        false => json!(Sends { items: items.map(SendBody::from).collect(), next: page.next }),
+    found(&if request.is_viewer() {
+        object! { "items": items.map(ViewerSend::from).collect::<Vec<_>>() }
+    } else {
+        json!(Sends { items: items.map(SendBody::from).collect(), next: page.next })
     })
 }
 
@@ -287,7 +288,8 @@ async fn retry(request: &mut AdminRequest) -> Answer {
 }
 
 async fn discard(request: &mut AdminRequest) -> Answer {
-    let (version, is_forced) = (version(request), request.query.flag(FORCE.name));
+    let version = version(request);
+    let is_forced = request.query.flag(FORCE.name);
     let name = listed_name(request).await?;
     let node = &request.node;
     let name = changed_name(node, name, version).await?;

@@ -220,12 +220,15 @@ async fn remove(request: &mut AdminRequest) -> Answer {
 }
 
 async fn hand_over(request: &mut AdminRequest) -> Answer {
-    let (name, successor) = (request.param("subscriber"), request.param("successor"));
+    let name = request.param("subscriber");
+    let successor = request.param("successor");
     done(request.checked()?.node.hand_over_subscriber(&name, &successor).await)
 }
 
 async fn resume(request: &mut AdminRequest) -> Answer {
-    let (seen, name, node) = (seen_pause(request)?, request.param("subscriber"), &request.node);
+    let seen = seen_pause(request)?;
+    let name = request.param("subscriber");
+    let node = &request.node;
     // Ending a pause on this node needs no leader.
     let is_stuck = |it: &SubscriberStatus| it.name == name && item(it).state == "paused";
     if seen.is_none()
@@ -247,7 +250,9 @@ async fn resume(request: &mut AdminRequest) -> Answer {
 }
 
 async fn skip(request: &mut AdminRequest) -> Answer {
-    let (seen, name, node) = (seen_pause(request)?, request.param("subscriber"), &request.node);
+    let seen = seen_pause(request)?;
+    let name = request.param("subscriber");
+    let node = &request.node;
     done(match seen {
         Some(event) => check_paused_at(node.skip_event_at(&name, event), &name, event),
         None => check_paused(node.skip_event(&name), &name, "paused at an event"),
@@ -257,7 +262,8 @@ async fn skip(request: &mut AdminRequest) -> Answer {
 /// The pause that the operator has seen. A request may arrive twice, late, or through a proxy at another node.
 fn seen_pause(request: &mut AdminRequest) -> Result<Option<HistoryCursor>, Rejection> {
     let parse = |text: &str| text.parse().map_err(|error| format!("`{text}` is {error}"));
-    let (event, node) = (request.query.one(EVENT.name, parse), request.query.text(NODE.name));
+    let event = request.query.one(EVENT.name, parse);
+    let node = request.query.text(NODE.name);
     let own = request.checked()?.node.name();
     match node {
         Some(wanted) if wanted != own.as_str() => {

@@ -118,7 +118,8 @@ async fn show(request: &mut AdminRequest) -> Answer {
     let about = extensions.get::<Arc<About>>().expect("a layer adds it");
     let pass = extensions.get::<Pass>();
     let About { title, options, hidden_paths } = &**about;
-    let (node, members) = (&request.node, request.node.cluster().status().members.into_iter());
+    let node = &request.node;
+    let members = request.node.cluster().status().members.into_iter();
     found(&WhoAmI {
         name: request.operator().to_owned(),
         role: request.sender.role,

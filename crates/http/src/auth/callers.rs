@@ -229,7 +229,8 @@ impl Callers {
                 }
                 Ok(Found::Nothing) => {}
                 Ok(Found::Refused(error)) if refused.is_none() => {
-                    (refused, throttled) = (Some((verifier.expected(), error)), None);
+                    refused = Some((verifier.expected(), error));
+                    throttled = None;
                 }
                 // A verifier that cannot tell now might have accepted the credential.
                 Ok(Found::Refused(error @ AccessError::Unavailable(_))) => {

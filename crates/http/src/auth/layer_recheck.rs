@@ -125,7 +125,8 @@ impl LayerRecheck {
         if !may_last {
             return (request, None);
         }
-        let ((mut parts, body), now) = (request.into_parts(), self.access.host.now());
+        let (mut parts, body) = request.into_parts();
+        let now = self.access.host.now();
         let state = Mutex::new(State { asked_at: now, passed_at: now, ..State::default() });
         let admission =
             Arc::new(Admission { server: self, request: detached(parts.clone()), state });
@@ -263,7 +264,8 @@ impl Admission {
             };
         }
         let mut state = self.state.lock();
-        (state.asked_at, state.refuses_strangers) = (now, refuses_strangers);
+        state.asked_at = now;
+        state.refuses_strangers = refuses_strangers;
         match verdict {
             Verdict::Passed(request) => (state.passed_at, state.passed) = (now, request),
             Verdict::Refused => state.has_ended = true,

@@ -83,7 +83,8 @@ impl Passes {
         tracing::warn!(%fault, "cannot record a pass: it works only at this node, for at most an hour");
         // A new secret, since the first one may still be recorded.
         let (secret, record) = self.generate(name, role, lifetime.min(LOCAL_LIFETIME_MAX))?;
-        let (pass, mut local) = (Pass::new(&record, role, true), self.local.lock());
+        let pass = Pass::new(&record, role, true);
+        let mut local = self.local.lock();
         local.sort_by_key(|other| std::cmp::Reverse(other.rank(record.incarnation)));
         local.truncate(PassRecord::COUNT_MAX - 1);
         local.push(record);
@@ -168,8 +169,8 @@ impl Passes {
 
 impl Pass {
     fn new(record: &PassRecord, role: Role, is_local: bool) -> Self {
-        let (id, expires_at) =
-            (PassRecord::id_of(&record.hash), Timestamp::from_millis(record.expires_ms));
+        let id = PassRecord::id_of(&record.hash);
+        let expires_at = Timestamp::from_millis(record.expires_ms);
         Self { id, name: record.name.clone(), role, expires_at, is_local }
     }
 }

@@ -218,7 +218,8 @@ impl RateLimiter {
         request: &Parts,
         was_checked: bool,
     ) -> Result<(), AccessError> {
-        let (address, now) = (self.proxies.client(request), self.host.now());
+        let address = self.proxies.client(request);
+        let now = self.host.now();
         let limit = if was_checked { self.failures } else { self.cheap_failures };
         let taken = self.failed.take(&[limit], &address, now);
         if taken.is_err() && was_checked {

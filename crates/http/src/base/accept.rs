@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn the_weight_of_the_most_specific_range_decides() {
-        let (json, stream) = (Some(0), Some(1));
+        let json = Some(0);
+        let stream = Some(1);
         for (accept, expected) in [
             ("", json),
             (" , nonsense", json),

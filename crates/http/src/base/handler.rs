@@ -29,7 +29,8 @@ pub(crate) fn get_files(
     file: impl Fn(&str, &HeaderMap) -> Response + Clone + Send + Sync + 'static,
 ) -> MethodRouter {
     let respond = Handler::new(move |request| {
-        let (mut head, file) = (request.into_parts().0, file.clone());
+        let mut head = request.into_parts().0;
+        let file = file.clone();
         Box::pin(async move {
             match path_params(&mut head).await {
                 Ok(params) => file(&path_param(&params, "path"), &head.headers),

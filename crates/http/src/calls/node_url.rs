@@ -33,7 +33,8 @@ impl NodeUrl {
         let read = || {
             let url: Uri = text.parse().ok()?;
             let scheme = url.scheme_str().filter(|it| matches!(*it, "http" | "https"))?;
-            let (authority, path) = (url.authority()?, url.path().trim_end_matches('/'));
+            let authority = url.authority()?;
+            let path = url.path().trim_end_matches('/');
             let has_valid_port = authority.port().is_some() || authority == authority.host();
             (!authority.host().is_empty() && has_valid_port)
                 .then(|| Self(format!("{scheme}://{authority}{path}")))

@@ -71,13 +71,15 @@ impl Nodes {
             avoided_until: Mutex::default(),
             pool: Mutex::default(),
         });
-        let (host, all) = (host.clone(), all.collect());
+        let host = host.clone();
+        let all = all.collect();
         Self { host, connector, authorization, all, turn: AtomicUsize::new(0), roster }
     }
 
     /// Sends `request` to the first node that accepts a connection.
     pub(super) async fn call(&self, request: CallRequest) -> Result<CallResponse, CallError> {
-        let (host, mut reasons) = (&*self.host, Vec::new());
+        let host = &*self.host;
+        let mut reasons = Vec::new();
         let prepared = match &self.roster {
             Some(roster) => Some(roster.prepare(&request.name).await),
             None => None,
@@ -90,7 +92,8 @@ impl Nodes {
                 let (prepared, connection) = watched?;
                 prepared.silence_of(node.url.as_str()).await;
                 // The roster avoids it, and only until it answers again.
-                (attempt.has_failed, *node.pool.lock()) = (Some(false), None);
+                attempt.has_failed = Some(false);
+                *node.pool.lock() = None;
                 let why = format!("{} has fallen silent", node.url);
                 if connection.connection_metadata().is_none() {
                     return Some(CallError::NotSent(why));
@@ -115,7 +118,8 @@ impl Nodes {
 
     /// All nodes: first the `answering` ones that are not avoided, beginning with the one whose turn it is.
     fn in_order(&self, answering: &[Arc<str>]) -> Vec<&CalleeNode> {
-        let (now, turn) = (self.host.now(), self.turn.fetch_add(1, Ordering::Relaxed));
+        let now = self.host.now();
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let mut ranks: [Vec<_>; 4] = Default::default();
         for node in &self.all {
             let is_silent = !answering.iter().any(|it| &**it == node.url.as_str());
@@ -153,7 +157,8 @@ impl Nodes {
         })?;
         self.roster.iter().for_each(|it| it.note_answer(url.as_str()));
         let (head, body) = response.into_parts();
-        let (status, headers) = (head.status.as_u16(), call_headers(&head.headers));
+        let status = head.status.as_u16();
+        let headers = call_headers(&head.headers);
         Ok(CallResponse { status, headers, body })
     }
 }

@@ -16,7 +16,8 @@ const PING_WAIT: Duration = Duration::from_secs(2);
 
 /// The roster of these nodes, which names them by their URLs.
 pub(super) fn roster(host: Arc<dyn Host>, urls: Vec<NodeUrl>, connector: Connector) -> Arc<Roster> {
-    let (client, tasks) = (Client::new(connector).timeout(PING_WAIT), host.clone());
+    let client = Client::new(connector).timeout(PING_WAIT);
+    let tasks = host.clone();
     let ping_all = move |roster: &Arc<Roster>| {
         for url in &urls {
             let ping = ping(client.clone(), url.clone(), roster.clone());

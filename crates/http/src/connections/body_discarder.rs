@@ -35,7 +35,8 @@ impl BodyDiscarder {
             return request.map(|_| Body::empty());
         }
         let is_sent = !request.headers().contains_key(EXPECT);
-        let (is_http2, discarder) = (request.version() == Version::HTTP_2, self.clone());
+        let is_http2 = request.version() == Version::HTTP_2;
+        let discarder = self.clone();
         request.map(|it| Body::new(DiscardOnDrop { body: Some(it), is_sent, is_http2, discarder }))
     }
 

@@ -101,7 +101,8 @@ impl ClientStream {
             return Poll::Ready(done);
         }
         self.phase.set_sending(true);
-        let (host, timeout) = (&self.host, self.write_timeout);
+        let host = &self.host;
+        let timeout = self.write_timeout;
         let timer = self.write_timer.get_or_insert_with(|| host.sleep(timeout));
         ready!(timer.as_mut().poll(cx));
         let why = format!("the client has read nothing of its response for {timeout:?}");

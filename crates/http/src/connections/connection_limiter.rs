@@ -64,7 +64,8 @@ impl ConnectionLimiter {
             .unwrap_or(catga_config::SETTINGS.http.connections_max.built_in())
             .min(room - spare)
             .max(1);
-        let (regular, spare) = (PermitPool::new(regular), PermitPool::new(spare));
+        let regular = PermitPool::new(regular);
+        let spare = PermitPool::new(spare);
         Self { regular, spare, full_logged: LogInterval::default() }
     }
 
@@ -159,7 +160,8 @@ pub(super) struct Refusal(pub(super) &'static str);
 
 /// Serves spare connections: the routes of `always`, and 503 for all other requests.
 pub(crate) fn router(host: &Arc<dyn Host>, always: Router) -> Router {
-    let (unmatched, other_method) = (host.clone(), host.clone());
+    let unmatched = host.clone();
+    let other_method = host.clone();
     always
         .fallback(handler(move |request| overloaded(&*unmatched, &request)))
         .method_not_allowed_fallback(handler(move |request| overloaded(&*other_method, &request)))
@@ -199,7 +201,9 @@ mod tests {
     async fn the_oldest_connection_without_a_request_is_evicted() {
         let limiter = ConnectionLimiter::new(Some(3), None);
         let acquire = || limiter.acquire(Duration::ZERO).expect("a spare permit is free");
-        let (mut active, mut first, mut second) = (acquire(), acquire(), acquire());
+        let mut active = acquire();
+        let mut first = acquire();
+        let mut second = acquire();
         active.protect();
         let third = acquire();
         assert!(!third.is_spare);

@@ -45,16 +45,19 @@ impl FrameScanner {
         while let Some((&first, rest)) = bytes.split_first() {
             if self.to_skip > 0 {
                 let skipped = self.to_skip.min(bytes.len());
-                (self.to_skip, bytes) = (self.to_skip - skipped, &bytes[skipped..]);
+                self.to_skip = self.to_skip - skipped;
+                bytes = &bytes[skipped..];
             } else {
-                (self.header[self.filled], bytes) = (first, rest);
+                self.header[self.filled] = first;
+                bytes = rest;
                 self.filled += 1;
                 if self.filled == self.header.len() {
                     self.begin_frame();
                 }
             }
             if self.to_skip == 0 && self.ends_head {
-                (self.ends_head, self.is_within_head) = (false, false);
+                self.ends_head = false;
+                self.is_within_head = false;
                 self.complete_heads += 1;
             }
         }
@@ -62,7 +65,8 @@ impl FrameScanner {
 
     fn begin_frame(&mut self) {
         let [high, middle, low, kind, flags, ..] = self.header;
-        (self.filled, self.to_skip) = (0, u32::from_be_bytes([0, high, middle, low]) as usize);
+        self.filled = 0;
+        self.to_skip = u32::from_be_bytes([0, high, middle, low]) as usize;
         let has_fields = matches!(kind, HEADERS | CONTINUATION);
         self.is_within_head |= has_fields;
         self.ends_head = self.complete_heads == 0 || has_fields && flags & END_HEADERS != 0;

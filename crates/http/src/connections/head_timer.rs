@@ -109,7 +109,8 @@ impl Future for HeadSleep {
                 }
                 *sleep = None;
             }
-            let (now, deadline) = (host.now(), self.deadline());
+            let now = host.now();
+            let deadline = self.deadline();
             if now >= deadline {
                 return Poll::Ready(());
             }

@@ -16,7 +16,8 @@ use super::{HEAD_BYTES_MAX, OpenConnection};
 pub(super) async fn serve(open: OpenConnection<'_>) -> hyper::Result<()> {
     let OpenConnection { stream, service, shared, permit, draining } = open;
     permit.protect();
-    let (phase, timeouts) = (service.bodies.phase.clone(), shared.limits.head_timeouts());
+    let phase = service.bodies.phase.clone();
+    let timeouts = shared.limits.head_timeouts();
     let timer =
         HeadTimer::new(shared.host.clone(), timeouts, phase.clone(), shared.limiter.clone());
     let mut http = Builder::new();
@@ -29,7 +30,8 @@ pub(super) async fn serve(open: OpenConnection<'_>) -> hyper::Result<()> {
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     let drain_flag = draining.clone();
     let mut drain_begins = pin!(draining.changed());
-    let (mut is_subscribed, mut is_draining) = (false, false);
+    let mut is_subscribed = false;
+    let mut is_draining = false;
     let ended = poll_fn(|cx| {
         if let Poll::Ready(ended) = connection.as_mut().poll(cx) {
             return Poll::Ready(Some(ended));

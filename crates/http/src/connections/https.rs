@@ -131,7 +131,8 @@ impl Https {
                 it.with_client_cert_verifier(clients.clone()).with_single_cert(chain, key)
             })
             .map_err(|error| {
-                let (certificate, key) = (self.certificate.display(), self.key.display());
+                let certificate = self.certificate.display();
+                let key = self.key.display();
                 format!("{key} is not a usable key of the certificate in {certificate}: {error}")
             })?;
         server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -161,7 +162,8 @@ impl Encryption for TlsServer {
         &self,
         connection: Connection,
     ) -> BoxFuture<'static, io::Result<(Connection, Extensions)>> {
-        let (server, acceptor) = (self.clone(), TlsAcceptor::from(self.config().server.clone()));
+        let server = self.clone();
+        let acceptor = TlsAcceptor::from(self.config().server.clone());
         Box::pin(async move {
             let stream = acceptor.accept(connection).await?;
             let mut extensions = Extensions::new();

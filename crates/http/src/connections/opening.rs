@@ -53,7 +53,8 @@ impl ReadyConnection {
         timeouts: HeadTimeouts,
     ) -> io::Result<Self> {
         let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
-        let (mut start, mut extensions) = (Vec::new(), Extensions::new());
+        let mut start = Vec::new();
+        let mut extensions = Extensions::new();
         let first = timeout(host, timeouts.idle, read_more(&mut connection, &mut start));
         first.await.map_err(timed_out)??;
         let tls = tls.filter(|_| start[0] == HANDSHAKE);

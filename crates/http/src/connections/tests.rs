@@ -16,7 +16,8 @@ struct FlakyListener {
 
 pub(crate) fn flaky_listener(errors: Vec<io::Error>) -> (Listener, mpsc::Sender<DuplexStream>) {
     let (send, streams) = mpsc::channel(8);
-    let (errors, streams) = (Mutex::new(errors), Mutex::new(streams));
+    let errors = Mutex::new(errors);
+    let streams = Mutex::new(streams);
     (Listener::new(FlakyListener { errors, streams }), send)
 }
 
@@ -140,7 +141,8 @@ async fn a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not() {
             while read < bytes.len() && got < 1 << 20 {
                 let count = stream.read(&mut bytes).await.expect("it goes on");
                 assert_ne!(count, 0, "it ended after {got} bytes");
-                (read, got) = (read + count, got + count);
+                read = read + count;
+                got = got + count;
             }
         }
     });

@@ -37,7 +37,8 @@ impl ServerDurations {
         node.tracer()?;
         let family = Family::<Labels, Histogram>::new_with_constructor(|| Histogram::new(BUCKETS));
         node.register_unprefixed_metrics(|registry| {
-            let (name, help) = ("http_server_request_duration", "Duration of HTTP server requests");
+            let name = "http_server_request_duration";
+            let help = "Duration of HTTP server requests";
             registry.register_with_unit(name, help, Unit::Seconds, family.clone());
         });
         Some(Self(family))

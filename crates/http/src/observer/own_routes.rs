@@ -26,13 +26,14 @@ pub(crate) async fn trace(observer: Arc<Observer>, mut request: Request, next: N
         return CurrentCall::of(&context).scope(next.run(request)).await;
     };
     (context.trace, context.trace_state) = (Some(trace), headers.context().trace_state.clone());
-    let (method, path) =
-        (request.method().clone(), request.extensions().get::<MatchedPath>().cloned());
+    let method = request.method().clone();
+    let path = request.extensions().get::<MatchedPath>().cloned();
     request.extensions_mut().insert(RequestTrace(trace));
     let mut response = CurrentCall::of(&context).scope(next.run(request)).await;
     response.extensions_mut().insert(RequestTrace(trace));
     if let Some(span) = span {
-        let (path, status) = (path.as_ref().map_or("none", MatchedPath::as_str), response.status());
+        let path = path.as_ref().map_or("none", MatchedPath::as_str);
+        let status = response.status();
         observer.route(&method, path, status).end_span(*span, status, started);
     }
     response

@@ -31,7 +31,8 @@ impl PendingRequest<'_> {
 impl Drop for PendingRequest<'_> {
     #[cold]
     fn drop(&mut self) {
-        let (metrics, has_panicked) = ((self.metrics)(), std::thread::panicking());
+        let metrics = (self.metrics)();
+        let has_panicked = std::thread::panicking();
         let left = StatusCode::from_u16(CALLER_LEFT).ok().filter(|_| !has_panicked);
         let mut response = left.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR).into_response();
         metrics.record(&mut response, self.started, self.info);

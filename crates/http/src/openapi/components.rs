@@ -56,15 +56,14 @@ impl Components {
         let schema = self.add(of).part(of.root.clone());
         let is_plain =
             COMPOSITIONS.iter().chain(&["properties", "$ref"]).all(|it| schema[it].is_null());
-        match is_plain || is_standard(of.rust) {
-            true => schema,
-            false => self.name(&of.name, schema, of),
-        }
+        if is_plain || is_standard(of.rust) { schema } else { self.name(&of.name, schema, of) }
     }
 
     /// Gives a name to the schema of the type `of`, and returns a reference to it.
     pub(super) fn name(&mut self, name: &str, schema: Value, of: &TypeSchema) -> Value {
-        let (name, rust, derived) = (name.to_owned(), Some(of.rust), Some(of.derived.clone()));
+        let name = name.to_owned();
+        let rust = Some(of.rust);
+        let derived = Some(of.derived.clone());
         self.definitions.push(Definition { name, rust, derived, schema });
         self.usages.push(of.usage);
         reference(self.definitions.len() - 1)
@@ -123,7 +122,8 @@ impl Components {
         order.sort_by_key(|&at| {
             (all[at].derived.is_none(), all[at].rust.is_none(), self.usages[at])
         });
-        let (mut chosen, mut distinct) = (vec![0; all.len()], Vec::new());
+        let mut chosen = vec![0; all.len()];
+        let mut distinct = Vec::new();
         for at in order {
             let same = distinct.iter().find(|&&known| self.are_same(at, known, &mut Vec::new()));
             chosen[at] = same.copied().unwrap_or(at);
@@ -134,7 +134,8 @@ impl Components {
 
     /// `assumed` has the pairs that are being compared, which a recursive type reaches again.
     fn are_same(&self, one: usize, other: usize, assumed: &mut Vec<(usize, usize)>) -> bool {
-        let (this, that) = (&self.definitions[one], &self.definitions[other]);
+        let this = &self.definitions[one];
+        let that = &self.definitions[other];
         if this.name != that.name {
             return false;
         }
@@ -153,11 +154,13 @@ impl Components {
         }
         assumed.push((one, other));
         // A schema has no bounds where serde buffers its values.
-        let is_alike = match this.rust.is_some() == that.rust.is_some() {
-            true => outline(&this.schema) == outline(&that.schema),
-            false => this.derived == that.derived,
+        let is_alike = if this.rust.is_some() == that.rust.is_some() {
+            outline(&this.schema) == outline(&that.schema)
+        } else {
+            this.derived == that.derived
         };
-        let (these, those) = (targets(&this.schema), targets(&that.schema));
+        let these = targets(&this.schema);
+        let those = targets(&that.schema);
         let is_same = is_alike
             && these.len() == those.len()
             && these.into_iter().zip(those).all(|(one, other)| self.are_same(one, other, assumed));
@@ -210,13 +213,15 @@ fn open_flattened(schema: &mut Value, definitions: &[Definition]) {
 
 /// A copy that allows further fields; none if `schema` allows them.
 fn opened(schema: &Value, definitions: &[Definition], depth: usize) -> Option<Value> {
-    let (schema, depth) = (resolved(schema, definitions), depth.checked_sub(1)?);
+    let schema = resolved(schema, definitions);
+    let depth = depth.checked_sub(1)?;
     let mut open = schema.clone();
     let mut is_changed = allow_other_fields(&mut open);
     for keyword in COMPOSITIONS {
         for (at, part) in list(schema, keyword).iter().enumerate() {
             if let Some(part) = opened(part, definitions, depth) {
-                (open[keyword][at], is_changed) = (part, true);
+                open[keyword][at] = part;
+                is_changed = true;
             }
         }
     }
@@ -225,7 +230,8 @@ fn opened(schema: &Value, definitions: &[Definition], depth: usize) -> Option<Va
 
 /// The definitions that `paths` needs, directly or not.
 fn reachable(paths: &Value, schemas: &[Value]) -> BTreeSet<usize> {
-    let (mut reached, mut next) = (BTreeSet::new(), targets(paths));
+    let mut reached = BTreeSet::new();
+    let mut next = targets(paths);
     while let Some(index) = next.pop() {
         if reached.insert(index) {
             next.extend(targets(&schemas[index]));
@@ -259,11 +265,9 @@ fn free_name(definition: &Definition, is_taken: impl Fn(&str) -> bool) -> String
     let mut paths = definition.rust.unwrap_or_default().split(['<', '>', ',', ' ']);
     let module = paths.next().and_then(|path| path.rsplit("::").nth(1));
     let arguments = paths.filter_map(|path| path.rsplit("::").next()).filter(|it| !it.is_empty());
-    let with_arguments =
-        arguments.fold(name.clone(), |name, argument| match name.contains(argument) {
-            true => name,
-            false => format!("{name}_{argument}"),
-        });
+    let with_arguments = arguments.fold(name.clone(), |name, argument| {
+        if name.contains(argument) { name } else { format!("{name}_{argument}") }
+    });
     let names = [name.clone(), with_arguments].into_iter();
     let names = names.chain(module.map(|module| format!("{module}.{name}")));
     // OpenAPI 3.1, 4.8.7.1.

@@ -62,7 +62,8 @@ pub(crate) fn write(
     let problem = components.built_in(PROBLEM);
     let error_body = errors.body.map(|schema| components.reply(schema));
     let ids = operations.iter().map(|it| it.name.as_str()).chain(built_in.iter().map(|it| it.name));
-    let (ids, security) = (ids.map(ToOwned::to_owned).collect(), Security::of(access));
+    let ids = ids.map(ToOwned::to_owned).collect();
+    let security = Security::of(access);
     let mut document = Document {
         title,
         access,
@@ -129,7 +130,8 @@ impl Document<'_> {
             "tags": tags,
         };
         // `object!` would copy them.
-        (document["paths"], document["components"]) = (self.paths, components);
+        document["paths"] = self.paths;
+        document["components"] = components;
         document
     }
 }

@@ -191,7 +191,8 @@ impl Operation {
     }
 
     fn version_fault(&self) -> Option<String> {
-        let (name, message) = (self.version_field.as_deref()?, self.message);
+        let name = self.version_field.as_deref()?;
+        let message = self.message;
         if self.answer_path.is_some() {
             Some("a saga has no single commit at which `if_match` could hold; remove it".to_owned())
         } else if !self.fields.by_name.get(name).is_some_and(|field| field.shape.integer) {

@@ -64,12 +64,14 @@ pub(crate) fn path_conflicts<'a>(
     let mut faults = Vec::new();
     let mut paths: Vec<&str> = built_in.iter().map(|(_, path)| *path).collect();
     for (method, path) in routes.filter(|(_, path)| path_faults(path).is_empty()) {
-        match built_in.contains(&(method, path)) {
-            true => faults.push(reserved(path)),
-            false => paths.push(path),
+        if built_in.contains(&(method, path)) {
+            faults.push(reserved(path))
+        } else {
+            paths.push(path)
         }
     }
-    let (mut router, mut seen) = (matchit::Router::new(), HashSet::new());
+    let mut router = matchit::Router::new();
+    let mut seen = HashSet::new();
     // The methods of one path share its place in the router.
     for path in paths.into_iter().filter(|path| seen.insert(*path)) {
         if let Err(InsertError::Conflict { with }) = router.insert(path, ()) {

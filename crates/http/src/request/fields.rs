@@ -139,7 +139,8 @@ impl Fields {
             let new = || Field { schema: schema.clone(), shape: Shape::of(schema, of) };
             self.by_name.entry(name.clone()).or_insert_with(new).allow(schema);
         }
-        let (parts, variants) = (list(schema, "allOf"), alternatives(schema));
+        let parts = list(schema, "allOf");
+        let variants = alternatives(schema);
         let is_composed = !parts.is_empty() || !variants.is_empty();
         self.has_flattened |= is_composed;
         let others = [&schema["additionalProperties"], &schema["unevaluatedProperties"]];
@@ -234,7 +235,8 @@ impl Shape {
 /// True if every value that `schema` describes is an object.
 fn is_object(schema: &Value, of: &TypeSchema, depth: usize) -> bool {
     let Some(depth) = depth.checked_sub(1) else { return false };
-    let (schema, is_object) = (of.resolved(schema), |part| is_object(part, of, depth));
+    let schema = of.resolved(schema);
+    let is_object = |part| is_object(part, of, depth);
     schema["type"] == "object"
         || is_unit(schema)
         || list(schema, "allOf").iter().any(is_object)

@@ -255,7 +255,8 @@ fn diagnose(
         object.contains_key(field) || params.get(field).is_some() || params.is_filled(field)
     };
     let missing: Vec<_> = required.iter().filter(|field| !is_given(field)).collect();
-    let (path, reason) = (place.get().map_or(".", String::as_str), error.to_string());
+    let path = place.get().map_or(".", String::as_str);
+    let reason = error.to_string();
     if params.is_query && (!missing.is_empty() || missing_field(&reason).is_some()) {
         report_unknown(draft, params, invalid);
     }
@@ -341,7 +342,8 @@ mod tests {
     /// The errors of a body and a path, or the message that they give.
     fn check(body: &str, params: &[(&'static str, &'static str)]) -> Result<Order, Vec<String>> {
         let params = params.iter().map(|(name, text)| ((*name).into(), (*text).into()));
-        let (fields, mut invalid) = (Fields::default(), Vec::new());
+        let fields = Fields::default();
+        let mut invalid = Vec::new();
         let params = Params::of_command(&fields, params.collect());
         let required = ["orderId".to_owned()];
         let mut draft = DraftOf::<Order>::with_body();

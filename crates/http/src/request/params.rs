@@ -126,9 +126,8 @@ impl<'a> Params<'a> {
         }
         let why =
             "is in the query string, but this route takes its fields from the path and the body";
-        invalid.extend(rejected.into_iter().map(|name| match self.is_filled(name) {
-            true => Invalid::filled(name),
-            false => Invalid::field(name, why),
+        invalid.extend(rejected.into_iter().map(|name| {
+            if self.is_filled(name) { Invalid::filled(name) } else { Invalid::field(name, why) }
         }));
         misspelt
     }

@@ -33,7 +33,8 @@ pub(super) fn misspelt_in_json(
     if json_text::names(json).all(|name| fields.contains(name)) {
         return None;
     }
-    let (mut parts, mut tries) = (vec![(json.trim_start(), 0)], 0..READS_MAX);
+    let mut parts = vec![(json.trim_start(), 0)];
+    let mut tries = 0..READS_MAX;
     while let Some((part, depth)) = parts.pop() {
         let (items, object): (Vec<&RawValue>, BTreeMap<String, &RawValue>) = match part
             .chars()

@@ -32,7 +32,9 @@ struct Open {
 impl EntityTag {
     /// Hashes the tokens as they are written: parsing would take longer, and round large numbers.
     pub(crate) fn of(json: &[u8]) -> Self {
-        let (mut outer, mut open, mut rest) = (Vec::new(), Open::default(), json);
+        let mut outer = Vec::new();
+        let mut open = Open::default();
+        let mut rest = json;
         while let Some(&byte) = rest.first() {
             let mut length = 1;
             match byte {

@@ -110,7 +110,8 @@ pub(crate) struct Rejected {
 impl Rejected {
     #[cold]
     pub(crate) fn of(error: &impl DomainError) -> Self {
-        let (kind, code) = (error.kind(), error.code());
+        let kind = error.kind();
+        let code = error.code();
         Self { kind, code, text: error.to_string(), is_transient: error.is_transient() }
     }
 }
@@ -154,7 +155,8 @@ impl Problem {
         let Some(detail) = fault.text_for_callers() else { return problem };
         problem.body.errors.clear();
         if problem.body.detail == fault.message() {
-            let (trace_id, shown) = (&problem.body.trace_id, logged(fault));
+            let trace_id = &problem.body.trace_id;
+            let shown = logged(fault);
             // An overload or an outage fails all requests, and `/health` reports it.
             if fault.is_retryable() {
                 tracing::debug!(trace_id, fault = %shown, "a request failed");

@@ -77,7 +77,8 @@ async fn answer(request: Request, next: Next) -> Response {
     } else if let Some(json) = own_json_of(&response) {
         json
     } else {
-        let (why, trace) = ("the stream is refused for now", trace.unwrap_or_else(current_trace));
+        let why = "the stream is refused for now";
+        let trace = trace.unwrap_or_else(current_trace);
         let problem = Problem::new(response.status(), "stream-refused", why, trace).retryable();
         let json = problem.to_json();
         // The program's body is yet to be made from this problem.

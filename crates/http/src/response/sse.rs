@@ -51,9 +51,10 @@ pub(crate) fn message(id: impl std::fmt::Display, json: &str) -> String {
 /// The `EventSource` of Firefox ignores a block without data, so it gets an event to which no page listens.
 pub(crate) fn id(id: impl std::fmt::Display, request: &HeaderMap) -> String {
     let agent = request.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
-    match agent.is_some_and(|agent| agent.contains("Firefox/")) && bypasses_caches(request) {
-        true => format!("event: position\nid: {id}\ndata: {{}}\n\n"),
-        false => format!("id: {id}\n\n"),
+    if agent.is_some_and(|agent| agent.contains("Firefox/")) && bypasses_caches(request) {
+        format!("event: position\nid: {id}\ndata: {{}}\n\n")
+    } else {
+        format!("id: {id}\n\n")
     }
 }
 

@@ -201,7 +201,8 @@ impl Assembly {
         outer: &Arc<Observer>,
     ) -> Result<Routers, RoutesError> {
         let Self { node, access, settings, .. } = self;
-        let (layers, version) = (std::mem::take(&mut routes.layers), routes.version.clone());
+        let layers = std::mem::take(&mut routes.layers);
+        let version = routes.version.clone();
         let paths =
             routes.paths().map(|(method, path)| (method.clone(), path.to_owned())).collect();
         let mut of_program = ProgramPaths::default();
@@ -233,7 +234,8 @@ impl Assembly {
         }
         let pages =
             health::pages(node, version, &settings.drain, settings.tls.as_ref(), access, probe);
-        let (health, peers) = (ProgramPaths::default().place(&pages), peers(node));
+        let health = ProgramPaths::default().place(&pages);
+        let peers = peers(node);
         let spare = connection_limiter::router(node.host(), health.clone().merge(peers.clone()));
         // Peer connections are long-lived, so they are not observed.
         let always = |health| observed(self.built_in(health), outer).merge(peers.clone());
@@ -282,7 +284,8 @@ impl Assembly {
         ])?;
         let (others, unreserved) = match catalog {
             Some(catalog) => {
-                let (aggregates, version) = (routes.aggregates, routes.version);
+                let aggregates = routes.aggregates;
+                let version = routes.version;
                 let routers = admin::routers(
                     observer,
                     access,
@@ -311,7 +314,8 @@ impl Assembly {
 
     /// The routes of the messages, and those of the answers of sagas.
     fn endpoints(&self, routes: Vec<ErasedRoute>) -> (Router, Router) {
-        let (mut messages, mut answers) = (Router::new(), Router::new());
+        let mut messages = Router::new();
+        let mut answers = Router::new();
         for ErasedRoute { operation, exchanges } in routes {
             let endpoint = Arc::new(Endpoint::new(&operation, exchanges, self));
             if let Some(path) = &operation.answer_path {
@@ -383,7 +387,8 @@ fn peers(node: &Node) -> Router {
     if !node.has_peers() {
         return Router::new();
     }
-    let (host, node) = (node.host().clone(), node.clone());
+    let host = node.host().clone();
+    let node = node.clone();
     let accept = move |connection| -> BoxFuture<'static, ()> {
         let closed = node.accept_peer(connection);
         Box::pin(async move {

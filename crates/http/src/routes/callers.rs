@@ -321,12 +321,9 @@ impl AccessOptions {
         let reads_certificates = callers.as_ref().is_some_and(Callers::reads_certificates);
         if reads_certificates != settings.tls.as_ref().is_some_and(|tls| tls.verifies_clients()) {
             let of_setting = of_settings(CA_WITHOUT_CERTIFICATES, &[&http.tls_client_ca]);
-            faults.push(String::from(match reads_certificates {
-                true => "`Certificates` needs the CAs of the clients; add `Server::tls` with `Https::clients`",
-                false => of_setting.as_deref().unwrap_or(
+            faults.push(String::from(if reads_certificates { "`Certificates` needs the CAs of the clients; add `Server::tls` with `Https::clients`" } else { of_setting.as_deref().unwrap_or(
                     "`Https::clients` has no effect; add `.callers(Certificates::new())` to the routes",
-                ),
-            }));
+                ) }));
         }
         let unless =
             |is_open: bool, closed| if has_callers && !is_open { closed } else { Audience::Anyone };

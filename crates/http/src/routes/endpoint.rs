@@ -177,9 +177,12 @@ impl Endpoint {
             let fault = Fault::new(FaultCode::Panicked, panic);
             Err(CallError::Fault(self.after_handler(fault)))
         });
-        let answered = answered.map_err(|error| match self.is_command && effects > 0 {
-            true => CallError::AfterSideEffects(Box::new(error)),
-            false => error,
+        let answered = answered.map_err(|error| {
+            if self.is_command && effects > 0 {
+                CallError::AfterSideEffects(Box::new(error))
+            } else {
+                error
+            }
         });
         let response = self.finish(answered, &headers, report, &self.metrics, started);
         if let Some(span) = span {

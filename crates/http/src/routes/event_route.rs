@@ -142,7 +142,8 @@ impl EventRoute {
         let (Ok(stream), Ok(last), true) = (stream, last, invalid.is_empty()) else {
             return Err(self.errors.set_status(Problem::invalid(invalid, trace)));
         };
-        let (after, mut context) = (last.or(after), headers.context().clone());
+        let after = last.or(after);
+        let mut context = headers.context().clone();
         let incarnation = self.node().position().incarnation;
         let is_reset = after.is_some_and(|after| after.position().incarnation != incarnation);
         if let Some(after) = after {
@@ -167,9 +168,10 @@ impl EventRoute {
             None => events,
         };
         let precondition = preconditions::check_read(&reader.request.headers, None);
-        let response = match is_stream {
-            true => reader.live(events, is_reset, last.is_some()).await,
-            false => reader.page(events, limit).await,
+        let response = if is_stream {
+            reader.live(events, is_reset, last.is_some()).await
+        } else {
+            reader.page(events, limit).await
         }?;
         precondition.map(|()| slot.send(response)).map_err(|failed| failed.problem(trace))
     }
@@ -222,7 +224,8 @@ impl AdmittedRequest {
 
     /// Fails if the query has decided about another stream that exists, whose key it has decoded from the same path.
     async fn check_stream(&self, decoded: &[String]) -> Result<(), Problem> {
-        let (route, decoded) = (&self.route, Vec::from_iter(decoded.iter().map(String::as_str)));
+        let route = &self.route;
+        let decoded = Vec::from_iter(decoded.iter().map(String::as_str));
         let other =
             route.key.key(&decoded).map(|key| StreamName::new(route.writers.category, &key));
         let Some(other) = other.ok().filter(|other| *other != self.stream) else { return Ok(()) };
@@ -248,7 +251,8 @@ impl AdmittedRequest {
     }
 
     async fn read_page(&self, events: Events, limit: usize) -> Result<EventPage, Fault> {
-        let (route, node) = (&self.route, self.route.node());
+        let route = &self.route;
+        let node = self.route.node();
         if let Some(seen) = self.context.after {
             node.events().after(seen).check_places()?;
             route.streams.changes.reach(seen).await;
@@ -261,7 +265,8 @@ impl AdmittedRequest {
     }
 
     async fn write_page(&self, page: EventPage) -> Result<Response, Fault> {
-        let (route, node) = (&self.route, self.route.node());
+        let route = &self.route;
+        let node = self.route.node();
         let mut items = Vec::new();
         for event in &page.events {
             items.push(route.writers.json(node, event).await?);
@@ -288,7 +293,8 @@ impl AdmittedRequest {
         {
             first += &sse::id(page.next, &self.request.headers);
         }
-        let (recheck, authorized) = (self.sleep(RECHECK_INTERVAL), Offset::ZERO);
+        let recheck = self.sleep(RECHECK_INTERVAL);
+        let authorized = Offset::ZERO;
         let reader =
             Box::new(LiveReader { reader: self, events: events.live(), recheck, authorized });
         let events = unfold(Some(reader), |reader| async move {
@@ -318,7 +324,8 @@ impl LiveReader {
             self.reader.check(None).await?;
             self.recheck = self.reader.sleep(RECHECK_INTERVAL);
         };
-        let (route, failed) = (&self.reader.route, |fault| self.reader.problem(&fault));
+        let route = &self.reader.route;
+        let failed = |fault| self.reader.problem(&fault);
         let Some(event) = event.transpose().map_err(failed)? else { return Ok(None) };
         if event.meta.position.offset > self.authorized {
             // One query covers all events that are recorded by now.

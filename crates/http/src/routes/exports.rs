@@ -115,7 +115,8 @@ fn info_of(head: &Parts) -> RequestInfo {
 
 impl ExportRoute {
     async fn respond(self: Arc<Self>, request: Request) -> Response {
-        let (host, (head, body)) = (&**self.node.host(), request.into_parts());
+        let host = &**self.node.host();
+        let (head, body) = request.into_parts();
         let started = host.now();
         let mut info = info_of(&head);
         let trace = *info.trace.get_or_insert_with(|| new_trace(host));

@@ -51,7 +51,8 @@ fn swagger_location(request: &Request) -> String {
 pub(crate) fn reject_methods(router: Router, observer: &Arc<Observer>) -> Router {
     let observer = observer.clone();
     router.method_not_allowed_fallback(handler(move |request| {
-        let (status, detail) = (StatusCode::METHOD_NOT_ALLOWED, "this path has other methods");
+        let status = StatusCode::METHOD_NOT_ALLOWED;
+        let detail = "this path has other methods";
         reject(&observer, &request, status, "method-not-allowed", detail)
     }))
 }
@@ -66,7 +67,8 @@ fn reject(
     let started = observer.node.host().now();
     let mut info = RequestInfo::of_headers(request.headers());
     let trace = *info.trace.get_or_insert_with(|| observer.new_trace());
-    let (method, path) = (request.method(), request.uri().path());
+    let method = request.method();
+    let path = request.uri().path();
     let detail = format!("{method} `{path}`: {detail}; /openapi.json lists all routes");
     let mut response = Problem::new(status, code, &detail, trace).into_response();
     set_position(&mut response, observer.node.position());

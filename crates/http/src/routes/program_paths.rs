@@ -20,9 +20,10 @@ impl ProgramPaths {
     pub(super) fn add(&mut self, router: Router) {
         self.0.push(router.layer(from_fn(async |request: Request, _: Next| {
             let matched = request.extensions().get::<MatchedPath>();
-            match matched.is_some_and(|it| it.as_str() == request.uri().path()) {
-                true => StatusCode::OK.into_response(),
-                false => StatusCode::NOT_FOUND.into_response(),
+            if matched.is_some_and(|it| it.as_str() == request.uri().path()) {
+                StatusCode::OK.into_response()
+            } else {
+                StatusCode::NOT_FOUND.into_response()
             }
         })));
     }

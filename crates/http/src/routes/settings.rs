@@ -41,7 +41,8 @@ pub(crate) struct RouteSettings {
 
 impl RouteSettings {
     pub(super) fn of_admin(&self) -> AdminSettings<'_> {
-        let (backups, drain) = (self.backups.clone(), self.drain.clone());
+        let backups = self.backups.clone();
+        let drain = self.drain.clone();
         AdminSettings { backups, body_wait: self.body_wait, drain, monitor: &self.monitor }
     }
 }

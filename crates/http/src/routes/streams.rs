@@ -64,7 +64,8 @@ impl AsRef<[u8]> for LastReply {
 
 impl StreamLimiter {
     pub(crate) fn start(node: &Node, settings: &RouteSettings) -> Arc<Self> {
-        let (changes, drain) = (ChangeNotifier::start(node), settings.drain.clone());
+        let changes = ChangeNotifier::start(node);
+        let drain = settings.drain.clone();
         let open = Mutex::new(OpenCounts::new(settings.streams));
         let streams = Arc::new(Self { changes, drain, open });
         let weak = Arc::downgrade(&streams);
@@ -86,7 +87,8 @@ impl StreamLimiter {
             None => guard.access.rates.address_of(request).map(Client::Address),
         };
         self.open.lock().add(client.as_ref()).map_err(AccessError::Overloaded)?;
-        let (drain, host) = (self.drain.clone(), Arc::clone(&guard.access.host));
+        let drain = self.drain.clone();
+        let host = Arc::clone(&guard.access.host);
         let credential = caller.map(|it| Arc::new((Arc::clone(guard), it, request.clone())));
         let is_behind_layers = credential.is_none() && Admission::of(request).is_some();
         let behind_layers = is_behind_layers.then(|| Box::new(request.clone()));

@@ -33,9 +33,10 @@ static INITIALIZER: File = File {
 pub(super) fn router([all, own]: [String; 2], of_program: &ProgramPaths) -> Router {
     let pages = [("/openapi.json", all), ("/openapi-program.json", own)].map(|(path, json)| {
         // The address of the server is relative to that of the document, which moves one level down.
-        let json = Bytes::from(match of_program.has(path) {
-            true => json.replacen(r#""servers":[{"url":"."}]"#, r#""servers":[{"url":".."}]"#, 1),
-            false => json,
+        let json = Bytes::from(if of_program.has(path) {
+            json.replacen(r#""servers":[{"url":"."}]"#, r#""servers":[{"url":".."}]"#, 1)
+        } else {
+            json
         });
         (path, get(move |_| ([(CONTENT_TYPE, "application/json")], json.clone()).into_response()))
     });
@@ -63,7 +64,8 @@ fn file(path: &str, request: &HeaderMap) -> Response {
         if takes_gzip(request) {
             headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         } else {
-            let (mut gzip, mut plain) = (file.bytes, Vec::new());
+            let mut gzip = file.bytes;
+            let mut plain = Vec::new();
             if GzDecoder::new(&mut gzip).read_to_end(&mut plain).is_err() {
                 return StatusCode::INTERNAL_SERVER_ERROR.into_response();
             }

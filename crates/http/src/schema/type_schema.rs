@@ -87,9 +87,10 @@ impl TypeSchema {
     fn new(source: SchemaSource, rust: &'static str, probe: Probe, usage: Usage) -> Self {
         let name = (source.name)().into_owned();
         // `nested` never returns for a recursive type without `no_recursion`, and nothing tells whether it has that.
-        let nested = match Tracer::is_recursive_and_complete(probe) {
-            true => Vec::new(),
-            false => collect(source.nested, rust),
+        let nested = if Tracer::is_recursive_and_complete(probe) {
+            Vec::new()
+        } else {
+            collect(source.nested, rust)
         };
         let derived = (source.root)();
         let mut root = derived.clone();
@@ -108,7 +109,8 @@ impl TypeSchema {
 
     /// The names of the fields at any depth, also of hidden ones, apart from the root's own fields `filled`.
     pub(crate) fn field_names(&self, filled: &[&str]) -> BTreeSet<String> {
-        let (mut names, mut seen) = (self.probe.field_names(filled), BTreeSet::new());
+        let mut names = self.probe.field_names(filled);
+        let mut seen = BTreeSet::new();
         let mut schemas = vec![self.without(filled)];
         while let Some(mut schema) = schemas.pop() {
             visit(&mut schema, &mut |part| {
@@ -138,7 +140,8 @@ impl TypeSchema {
 
     /// None if `schema` has none of the fields.
     fn removed(&self, schema: &Value, names: &[&str], depth: usize) -> Option<Value> {
-        let (schema, depth) = (self.resolved(schema), depth.checked_sub(1)?);
+        let schema = self.resolved(schema);
+        let depth = depth.checked_sub(1)?;
         let mut rest = schema.clone();
         let is_kept = |name: &str| !names.contains(&name);
         if properties(schema).any(|(name, _)| !is_kept(name)) {

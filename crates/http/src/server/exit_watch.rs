@@ -21,7 +21,8 @@ pub(super) struct ExitWatch(Option<oneshot::Sender<()>>);
 impl ExitWatch {
     /// Ends the process `limit` after a signal. None if `host` has no threads, as in a simulation.
     pub(super) fn start(host: &dyn Host, limit: Duration) -> Option<Self> {
-        let (thread, (sender, ended)) = (host.thread("exit-watch")?, oneshot::channel());
+        let thread = host.thread("exit-watch")?;
+        let (sender, ended) = oneshot::channel();
         let host = Arc::clone(&thread);
         let watch = async move {
             let Ok(signals) = StopSignals::listen() else { return };

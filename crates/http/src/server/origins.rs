@@ -70,9 +70,10 @@ pub(crate) fn read(texts: &[String]) -> Result<Vec<CorsOrigin>, ServeError> {
 /// <https://fetch.spec.whatwg.org/#http-cors-protocol>).
 pub(crate) fn allow(origins: &[CorsOrigin], app: Router) -> Router {
     let is_any = origins.iter().any(|CorsOrigin(origin)| origin == "*");
-    let allowed = match is_any {
-        true => AllowOrigin::any(),
-        false => AllowOrigin::list(origins.iter().map(|CorsOrigin(origin)| origin.clone())),
+    let allowed = if is_any {
+        AllowOrigin::any()
+    } else {
+        AllowOrigin::list(origins.iter().map(|CorsOrigin(origin)| origin.clone()))
     };
     let methods =
         [Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::PATCH, Method::DELETE];

@@ -189,9 +189,10 @@ async fn listen(
     }
     let is_given = address.is_some() || http.bind.get()?.is_some();
     let address = address.map_or_else(|| from_env::address(http), Ok)?;
-    let listening = match is_given && address.ip().is_loopback() {
-        true => node.host().listen(address).await,
-        false => listen_with_localhost(&**node.host(), address).await,
+    let listening = if is_given && address.ip().is_loopback() {
+        node.host().listen(address).await
+    } else {
+        listen_with_localhost(&**node.host(), address).await
     };
     let listener = listening.map_err(|reason| ServeError::listen(address, reason))?;
     let local = listener.local_addr().unwrap_or(address);
@@ -256,7 +257,8 @@ mod tests {
         let (listener, send) = flaky_listener(vec![too_many_open_files(), too_many_open_files()]);
         let (client, server) = connection_with_request().await;
         send.send(server).await.expect("the listener is open");
-        let (connections, grace) = (connections(), Duration::from_millis(10));
+        let connections = connections();
+        let grace = Duration::from_millis(10);
         drain(&node, listener, &connections, &RouteSettings::default(), grace).await;
         let response = read_to_end(client).await;
         assert!(

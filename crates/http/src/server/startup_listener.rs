@@ -142,7 +142,8 @@ impl OpenListener for StartupListener {
 catga_host::debug_fields!(StartupListener { address, .. });
 
 fn router(host: &Arc<dyn Host>, peers: upgrade::AcceptPeer, wait_reason: WaitReason) -> Router {
-    let (unmatched, other_method) = (host.clone(), host.clone());
+    let unmatched = host.clone();
+    let other_method = host.clone();
     let router = health::starting(wait_reason)
         .merge(metrics_page::starting())
         .merge(upgrade::router(host, peers))

@@ -128,7 +128,8 @@ fn names() -> impl Iterator<Item = String> {
 /// Returns the caller setting that `name` resembles, ignoring case and word separators. A name without `CATGA` must
 /// begin with `HTTP__`, since other programs use variables that begin with `HTTP_`.
 fn setting_of_callers(name: &str) -> Option<String> {
-    let (name, mut path) = (name.to_ascii_lowercase(), String::new());
+    let name = name.to_ascii_lowercase();
+    let mut path = String::new();
     if !name.starts_with("catga") && !name.starts_with("http__") {
         return None;
     }

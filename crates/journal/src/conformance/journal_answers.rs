@@ -22,7 +22,8 @@ pub async fn journal_1_one_effect_per_id_counts<H: JournalHarness>(mut harness: 
         journal.commit(effect)
     });
     let attempts: Vec<_> = attempts.collect();
-    let (mut first, mut duplicates) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut duplicates = Vec::new();
     for pending in attempts {
         match pending.await.map_err(|fault| Violation::new(1, fault))?.verdict {
             Verdict::Counted { offset } => first.push(offset),
@@ -95,7 +96,8 @@ pub async fn journal_3_a_verdict_comes_after_own_apply<H: JournalHarness>(mut ha
 pub async fn journal_5_a_commit_without_a_verdict_says_what_is_known<H: JournalHarness>(
     mut harness: H,
 ) -> Check {
-    let (host, patience) = (harness.host(), harness.patience());
+    let host = harness.host();
+    let patience = harness.patience();
     let journal = harness.open().await;
     let session = open_session(&*journal, 1).await?;
     let before: Vec<_> = (1..=500)
@@ -147,7 +149,8 @@ pub async fn journal_5_a_commit_without_a_verdict_says_what_is_known<H: JournalH
 pub async fn journal_6_a_commit_waits_a_bounded_time<H: JournalHarness>(mut harness: H) -> Check {
     /// More than any journal queues.
     const COMMITS_MAX: u64 = 1_000_000;
-    let (host, patience) = (harness.host(), harness.patience());
+    let host = harness.host();
+    let patience = harness.patience();
     let journal = harness.open().await;
     let session = open_session(&*journal, 1).await?;
     if !harness.stall() {

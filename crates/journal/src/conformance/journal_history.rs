@@ -22,7 +22,8 @@ pub async fn journal_2_what_was_acknowledged_survives<H: JournalHarness>(mut har
     let committed = journal.commit(write(session, 201, "r/kept", Some("still there"))).await;
     let written = counted(&committed.map_err(fault)?)?;
     let events = read_all(&*journal, 50).await.map_err(fault)?;
-    let (hash, incarnation) = (journal.rolling_hash(), journal.incarnation());
+    let hash = journal.rolling_hash();
+    let incarnation = journal.incarnation();
     journal.shutdown().await;
     let Some(journal) = harness.reopen().await else {
         return Ok(Finding::NotApplicable("the journal is gone with its process"));
@@ -86,7 +87,8 @@ pub async fn journal_4_offsets_and_versions_have_no_gaps<H: JournalHarness>(
     for event in &all {
         let events = streams.entry(event.meta.stream.clone()).or_default();
         events.push(event.clone());
-        let (version, count) = (event.meta.version, events.len() as u64);
+        let version = event.meta.version;
+        let count = events.len() as u64;
         ensure!(4, version == count, "event {count} of its stream has version {version}");
     }
     for (name, events) in streams {
@@ -122,7 +124,8 @@ async fn records(journal: &dyn Journal, session: SessionId, after: u64) -> Check
 /// A reader whose filter matches nothing reaches the end.
 async fn nothing_wanted(journal: &dyn Journal) -> Check {
     let filter = Filter::Names(&["never.recorded"]);
-    let (mut after, end) = (Offset::ZERO, journal.applied().get());
+    let mut after = Offset::ZERO;
+    let end = journal.applied().get();
     while after < end {
         let page = journal.page(after, &filter, 10).await;
         let page = page.map_err(|fault| Violation::new(4, fault))?;
@@ -148,7 +151,8 @@ pub(crate) async fn read_all(
     limit: usize,
 ) -> Result<Vec<RecordedEvent>, Fault> {
     let mut events: Vec<RecordedEvent> = Vec::new();
-    let (mut after, end) = (Offset::ZERO, journal.applied().get());
+    let mut after = Offset::ZERO;
+    let end = journal.applied().get();
     while after < end {
         let page = journal.page(after, &Filter::All, limit).await?;
         let inside = |event: &RecordedEvent| {

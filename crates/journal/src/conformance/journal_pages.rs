@@ -91,7 +91,8 @@ impl Pages {
     ) -> Check {
         let Self { from, limit, is_back, end } = self;
         let what = format!("pages of {limit} from {from}, back: {is_back}");
-        let (mut at, mut events) = (from, Vec::new());
+        let mut at = from;
+        let mut events = Vec::new();
         while if is_back { at > Offset(1) } else { at < end } {
             let page = read(at).await.map_err(|fault| Violation::new(4, fault))?;
             let advances = if is_back { page.upto < at } else { page.upto > at };

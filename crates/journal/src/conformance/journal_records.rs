@@ -70,7 +70,8 @@ async fn read_range(
     from: &str,
     limit: usize,
 ) -> Result<Vec<(String, Bytes)>, Fault> {
-    let (mut records, mut next) = (Vec::new(), Some(from.to_owned()));
+    let mut records = Vec::new();
+    let mut next = Some(from.to_owned());
     while let Some(from) = next {
         let page = journal.records(prefix, &from, limit).await?;
         records.extend(page.records.into_iter().map(|(key, head)| (key.to_string(), head.value)));

@@ -17,7 +17,8 @@ pub(super) fn page_before<'a, J: Journal + ?Sized>(
     Box::pin(async move {
         let last = Offset(before.0.saturating_sub(1)).min(journal.applied().get());
         let first = Offset(last.0.saturating_sub(BLOCK));
-        let (mut events, mut upto) = (Vec::new(), first);
+        let mut events = Vec::new();
+        let mut upto = first;
         while upto < last {
             let page = journal.page(upto, filter, limit).await?;
             events.extend(page.events);

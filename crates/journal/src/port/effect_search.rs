@@ -38,7 +38,8 @@ pub struct EffectSearch {
 impl EffectSearch {
     /// A search for any effect in `(after, upto]`.
     pub fn between(after: Offset, upto: Offset) -> Self {
-        let (ids, causes) = (BTreeSet::new(), BTreeSet::new());
+        let ids = BTreeSet::new();
+        let causes = BTreeSet::new();
         Self {
             after,
             upto,

@@ -40,10 +40,11 @@ impl EventScan {
                 && self.is_ahead(meta.position.offset, (meta.index, meta.version))
         });
         if rest.is_some() {
-            (self.at, self.index) =
-                (if self.is_back { upto.next() } else { Offset(upto.0 - 1) }, rest);
+            self.at = if self.is_back { upto.next() } else { Offset(upto.0 - 1) };
+            self.index = rest;
         } else if upto != self.at {
-            (self.at, self.index) = (upto, None);
+            self.at = upto;
+            self.index = None;
         }
         events
     }

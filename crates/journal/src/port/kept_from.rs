@@ -42,7 +42,8 @@ impl KeptFrom {
 
     /// Decodes the value of a mark: the version and the offset, 64-bit little-endian. None for any other value.
     pub fn decode(mut value: &[u8]) -> Option<Self> {
-        let (version, offset) = (value.try_get_u64_le().ok()?, value.try_get_u64_le().ok()?);
+        let version = value.try_get_u64_le().ok()?;
+        let offset = value.try_get_u64_le().ok()?;
         value.is_empty().then_some(Self { version, offset: Offset(offset) })
     }
 

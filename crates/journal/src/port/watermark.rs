@@ -40,7 +40,8 @@ impl Watermark {
     /// Raises the watermark to `offset` and wakes the tasks that wait for it; never lowers it.
     pub fn advance(&self, offset: Offset) {
         // Usually one task waits, which needs no allocation.
-        let (mut last, mut earlier) = (None, Vec::new());
+        let mut last = None;
+        let mut earlier = Vec::new();
         {
             let mut waiting = self.waiting.lock();
             if offset.0 <= self.reached.load(Ordering::Relaxed) {

@@ -58,7 +58,8 @@ impl ReplicaApplier {
         let proposal = shared.proposals.take(&delivered.entry);
         let is_own = proposal.is_some();
         let times = proposal.as_ref().and_then(|proposal| {
-            let (index, appended) = (delivered.index, proposal.appended?);
+            let index = delivered.index;
+            let appended = proposal.appended?;
             Some(Arc::new(EntryTimes { index, appended, delivered: shared.clock.now_if_timing()? }))
         });
         let (entry, senders) = match proposal {
@@ -89,7 +90,8 @@ impl ReplicaApplier {
         let state = &mut *state;
         if state.index >= Some(delivered.index) {
             // Continuing would make this node diverge from the others.
-            let (index, last) = (delivered.index, state.index);
+            let index = delivered.index;
+            let last = state.index;
             let message = format!("the log delivered {index:?} after {last:?}");
             return Err(Fault::internal(message));
         }
@@ -209,7 +211,8 @@ impl ReplicaApplier {
             );
             return Err(Fault::internal(message));
         }
-        let (frozen, index) = (Vec::new(), snapshot.upto);
+        let frozen = Vec::new();
+        let index = snapshot.upto;
         self.shared.replace(ReplicaState { engine, history, frozen, durable: None, index })
     }
 }

@@ -38,7 +38,8 @@ type Work = Box<dyn for<'a> FnOnce(&'a ReplicaShared, &'a ReplicaDisk) -> Workin
 
 async fn run(shared: &Arc<ReplicaShared>, name: &'static str, work: Work) -> Result<Output, Fault> {
     let (done, result) = oneshot::channel();
-    let (host, shared) = (Arc::clone(&shared.disk()?.host), Arc::clone(shared));
+    let host = Arc::clone(&shared.disk()?.host);
+    let shared = Arc::clone(shared);
     let task = async move {
         let worked = async {
             let disk = shared.disk()?;

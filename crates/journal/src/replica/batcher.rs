@@ -285,7 +285,8 @@ impl Batcher {
                 effect.conditions.clear();
             }
             if Failpoint::DedupByClient.is_active() && effect.directive.is_none() {
-                (effect.id.sequence, effect.payload_hash) = (0, 0);
+                effect.id.sequence = 0;
+                effect.payload_hash = 0;
             }
             entry.effects.push(effect);
             senders.push(sender);
@@ -311,7 +312,8 @@ impl Batcher {
         match future.as_mut().poll(cx) {
             Poll::Ready(result) => self.appended(proposal_id, stamp, result),
             Poll::Pending => {
-                let (start, effects) = (self.returning.now(), count);
+                let start = self.returning.now();
+                let effects = count;
                 self.in_flight.push(PendingAppend { proposal_id, stamp, start, effects, future });
             }
         }

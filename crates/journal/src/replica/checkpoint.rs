@@ -51,7 +51,8 @@ pub(super) fn begin(shared: &Arc<ReplicaShared>) -> Result<PendingSnapshot, Faul
     disk.checkpoint_started();
     let job = CheckpointJob { engine, index, offset };
     let (done, written) = oneshot::channel();
-    let (host, shared) = (Arc::clone(&disk.host), Arc::clone(shared));
+    let host = Arc::clone(&disk.host);
+    let shared = Arc::clone(shared);
     let write = async move {
         let result = write(&shared, job).await;
         // The receiver is gone if the log dropped the snapshot.

@@ -42,7 +42,8 @@ pub(super) struct Stamp {
 
 impl EntryClock {
     pub(super) fn new(host: Arc<dyn Host>, time_ms: u64) -> Self {
-        let (counted, doubtful) = (host.now(), VecDeque::new());
+        let counted = host.now();
+        let doubtful = VecDeque::new();
         let state = Mutex::new(ClockState { counted, time_ms, generation: 0, doubtful });
         Self { host, state, times_entries: AtomicBool::new(false) }
     }

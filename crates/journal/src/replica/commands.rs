@@ -58,8 +58,11 @@ struct StoredKey {
 
 impl StoredKey {
     fn of(state: &ReplicaState, digest: Option<KeyDigest>) -> Option<Self> {
-        let (digest, heads, time_ms) = (digest?, state.engine.state(), state.engine.time_ms());
-        let (recent, index) = (heads.recent_key(digest), heads.index()?.clone());
+        let digest = digest?;
+        let heads = state.engine.state();
+        let time_ms = state.engine.time_ms();
+        let recent = heads.recent_key(digest);
+        let index = heads.index()?.clone();
         Some(Self { digest, recent, index, time_ms })
     }
 }

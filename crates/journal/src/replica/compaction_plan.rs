@@ -65,7 +65,8 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn examine(&mut self, first: u64) -> Result<Option<Compaction>, Fault> {
         let Some(sealed) = self.durable.archive.sealed_with(first) else { return Ok(None) };
-        let (first, last) = (Offset(sealed.first), Offset(sealed.last));
+        let first = Offset(sealed.first);
+        let last = Offset(sealed.last);
         // A corrupt segment does not block the compaction of later segments.
         let planned = self.plan_if_due(sealed).or_else(|fault| match fault.code() {
             FaultCode::Unreadable | FaultCode::HistoryDamaged => {
@@ -143,14 +144,16 @@ impl Planner<'_> {
 
     /// True if a sample of the records shrinks by `1 / part` or more.
     fn frees(&mut self, sealed: &SealedSegment, samples: u64, part: usize) -> Result<bool, Fault> {
-        let (mut all, mut freed) = (0, 0);
+        let mut all = 0;
+        let mut freed = 0;
         for sample in 0..samples {
             // Samples one random record per interval, since a fixed stride could coincide with a pattern in the
             // records.
             let [from, to] = [sample, sample + 1].map(|end| end * sealed.count() / samples);
             let offset = Offset(sealed.first + from + self.disk.host.random() % (to - from));
             let bytes = self.durable.archive.read(offset).map_err(|e| self.durable.fault(e))?;
-            let (length, mut record) = (bytes.len(), decode(offset, bytes)?);
+            let length = bytes.len();
+            let mut record = decode(offset, bytes)?;
             let removal = self.rules.removal(offset, &record)?;
             all += length;
             if record.remove(offset, &removal) {
@@ -164,9 +167,11 @@ impl Planner<'_> {
     fn plan(&mut self, sources: &[SealedSegment]) -> Result<(CompactionRequest, Bytes), Fault> {
         let failed =
             |error: std::io::Error| Fault::internal(format!("cannot compress a plan: {error}"));
-        let (first, last) = (sources[0].first, sources[sources.len() - 1].last);
+        let first = sources[0].first;
+        let last = sources[sources.len() - 1].last;
         let mut plan = PlanWriter::new().map_err(failed)?;
-        let (mut hash, mut callers) = (0, CallerTimes::default());
+        let mut hash = 0;
+        let mut callers = CallerTimes::default();
         for next in self.durable.archive.records_of(&SealedSegment { last, ..sources[0] }) {
             self.disk.check_open()?;
             let (offset, bytes) = next.map_err(|error| self.durable.fault(error))?;
@@ -186,7 +191,9 @@ impl Planner<'_> {
 
 /// Replaces the requests and the plans of all `sources`, on condition that no other leader has done so.
 fn compaction(sources: &[SealedSegment], request: CompactionRequest, plan: Bytes) -> Compaction {
-    let (mut records, mut conditions, mut plan) = (Vec::new(), Vec::new(), Some(plan));
+    let mut records = Vec::new();
+    let mut conditions = Vec::new();
+    let mut plan = Some(plan);
     for source in sources {
         let key = CompactionRequest::key(source.first);
         let offset = (source.generation > 0).then_some(Offset(source.generation));

@@ -74,7 +74,8 @@ async fn check_archive(shared: &Arc<ReplicaShared>, is_first: bool) -> Result<()
     behind(shared, "archive-check", move |shared, disk| {
         Box::pin(async move {
             let Some(archived) = disk.archived.clone() else { return Ok(()) };
-            let (dir, node) = (disk.options.dir.clone(), shared.node.clone());
+            let dir = disk.options.dir.clone();
+            let node = shared.node.clone();
             let check = async move {
                 archived.check_not_emptied(&dir)?;
                 if is_first {
@@ -101,7 +102,8 @@ async fn round(
     disk: &ReplicaDisk,
 ) -> Result<Round, Fault> {
     let due = due_requests(shared)?;
-    let (mut rewrote, mut failure) = (0, None);
+    let mut rewrote = 0;
+    let mut failure = None;
     // On Raft, a checkpoint needs a new entry. No segment is rewritten until the earlier rewrites are checkpointed, to
     // bound disk use.
     let may_rewrite = is_checkpointed(shared, disk)?;
@@ -154,7 +156,8 @@ fn is_checkpointed(shared: &ReplicaShared, disk: &ReplicaDisk) -> Result<bool, F
 /// The requests that this node has not carried out, with their generations.
 fn due_requests(shared: &ReplicaShared) -> Result<Vec<(CompactionRequest, u64)>, Fault> {
     let archive = shared.archive()?;
-    let (mut due, mut from) = (Vec::new(), Some(String::new()));
+    let mut due = Vec::new();
+    let mut from = Some(String::new());
     while let Some(key) = from {
         let page = reads::records(shared, REQUESTS, &key, PAGE)?;
         for (key, head) in &page.records {
@@ -191,7 +194,8 @@ async fn compact(
     if let Some(archived) = &disk.archived {
         for source in sources {
             let (archived, source, path) = (archived.clone(), *source, source.name().path(&dir));
-            let (incarnation, node) = (shared.incarnation, shared.node.clone());
+            let incarnation = shared.incarnation;
+            let node = shared.node.clone();
             let copy = async move {
                 archived
                     .add(incarnation, &source, &path, node.as_str())
@@ -234,7 +238,8 @@ async fn compact(
     disk.words.due.notify_one();
     disk.compacted.fetch_add(1, Ordering::Relaxed);
     Probe::MergedSegment.report_if(sources.len() > 1);
-    let (CompactionRequest { first, last, .. }, bytes) = (request, rewritten.sealed.length);
+    let CompactionRequest { first, last, .. } = request;
+    let bytes = rewritten.sealed.length;
     let former_bytes: u64 = sources.iter().map(|source| source.length).sum();
     tracing::info!(node = %shared.node, first, last, former_bytes, bytes, "compacted a history segment");
     Ok(true)

@@ -29,16 +29,20 @@ const PAUSE_FACTOR: u32 = 2;
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    let (mut done, mut copies, mut failures) = (0, 0, 0_u32);
+    let mut done = 0;
+    let mut copies = 0;
+    let mut failures = 0_u32;
     while shared.check_running().is_ok() {
         let status = disk.status();
         if status.taken_over + status.repaired != copies {
             // Another node's copy may not be compressed.
-            (done, copies) = (0, status.taken_over + status.repaired);
+            done = 0;
+            copies = status.taken_over + status.repaired;
         }
         match pass(&shared, disk, done).await {
             Ok(upto) => {
-                (done, failures) = (upto, 0);
+                done = upto;
+                failures = 0;
                 *disk.compressor_fault.lock() = None;
                 disk.segments_changed.notified().await;
             }

@@ -200,7 +200,8 @@ fn restored(
     };
     let engine = Engine::restore(&checkpoint.engine, limits);
     let engine = engine.map_err(|error| unreadable(error.to_string()))?;
-    let (counted, held) = (engine.offset(), durable.offset());
+    let counted = engine.offset();
+    let held = durable.offset();
     if counted != held {
         return Err(unreadable(format!(
             "the engine is at offset {counted}, its history at {held}"

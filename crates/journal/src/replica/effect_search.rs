@@ -51,7 +51,8 @@ struct Examined {
 impl Examined {
     /// The next effects of `search` in a layer that has those in `(base, last]`.
     fn next(search: &EffectSearch, base: Offset, last: Offset) -> Self {
-        let (mut after, mut upto) = (search.after.max(base), search.upto.min(last));
+        let mut after = search.after.max(base);
+        let mut upto = search.upto.min(last);
         if search.is_back {
             after = after.max(Offset(upto.0.saturating_sub(WINDOW)));
         } else {
@@ -101,7 +102,8 @@ fn outline(
     offset: Offset,
     mut record: Record,
 ) -> Result<EffectOutline, Fault> {
-    let (writes, recorded) = (std::mem::take(&mut record.effect.records), record.original_events());
+    let writes = std::mem::take(&mut record.effect.records);
+    let recorded = record.original_events();
     let effect = &mut record.effect;
     let node = shared.state()?.engine.session(effect.id.session);
     let mut outline = EffectOutline {
@@ -132,7 +134,8 @@ fn outline(
     }
     if outline.has_forgotten && outline.events.is_empty() {
         let causation = outline.metadata.causation;
-        (outline.metadata, outline.key) = (Metadata { causation, ..Metadata::default() }, None);
+        outline.metadata = Metadata { causation, ..Metadata::default() };
+        outline.key = None;
         outline.records.clear();
     }
     Ok(outline)

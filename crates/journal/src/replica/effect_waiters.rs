@@ -113,8 +113,8 @@ impl EffectWaiters {
         offset_of: impl Fn(&EffectWaiter) -> Option<Offset>,
     ) -> Vec<(EffectWaiter, Offset)> {
         let mut table = self.table.lock();
-        let (mut tickets, mut taken) =
-            (table.by_ticket.keys().copied().collect::<Vec<_>>(), Vec::new());
+        let mut tickets = table.by_ticket.keys().copied().collect::<Vec<_>>();
+        let mut taken = Vec::new();
         tickets.sort_unstable();
         for ticket in tickets {
             if let Some(offset) = offset_of(&table.by_ticket[&ticket])

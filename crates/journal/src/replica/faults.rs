@@ -64,11 +64,10 @@ pub(super) fn shutting_down() -> Fault {
 /// The replica has stopped because of `failure`. That says nothing about the call, which another node can serve.
 #[cold]
 pub(super) fn stopped(failure: &Fault) -> Fault {
-    match failure.is_retryable() {
-        true => failure.clone(),
-        false => {
-            Fault::new(FaultCode::LogUnavailable, format!("the journal has stopped: {failure}"))
-        }
+    if failure.is_retryable() {
+        failure.clone()
+    } else {
+        Fault::new(FaultCode::LogUnavailable, format!("the journal has stopped: {failure}"))
     }
 }
 

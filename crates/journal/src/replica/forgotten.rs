@@ -23,7 +23,8 @@ pub(super) fn any<'a>(
             let limit = PAGE.min(upto.0 - after.0) as usize;
             let mut page = stored_page(shared, after, &Filter::All, limit)?;
             page.events.retain(|event| event.meta.position.offset <= upto && wants(event));
-            let (stored, end) = (page.events.len(), page.upto.min(upto));
+            let stored = page.events.len();
+            let end = page.upto.min(upto);
             if without_forgotten(shared, page)?.events.len() < stored {
                 return Ok(true);
             }

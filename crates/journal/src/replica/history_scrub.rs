@@ -45,7 +45,8 @@ pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
 /// Each step verifies one of the reported segments, and the next segment of the pass.
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    let (mut rechecked, mut next_pass) = (0, Duration::ZERO);
+    let mut rechecked = 0;
+    let mut next_pass = Duration::ZERO;
     let mut scrubbed = beginning(&shared, disk.host.wall_ms()).unwrap_or(0);
     let mut is_partial = scrubbed > 0;
     loop {
@@ -93,7 +94,8 @@ async fn verify_behind(shared: &Arc<ReplicaShared>, first: u64) {
 /// Reads the segment with the first offset `first`, and records the result. Blocks.
 fn verify(shared: &ReplicaShared, first: u64) -> Result<(), Fault> {
     let archive = shared.archive()?;
-    let (read, corrupt) = (archive.read_segment(first), archive.corrupt_segments());
+    let read = archive.read_segment(first);
+    let corrupt = archive.corrupt_segments();
     if shared.archive()?.name_of(first) != archive.name_of(first) {
         // A compaction has replaced the file.
         return Ok(());

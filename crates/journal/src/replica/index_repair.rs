@@ -60,7 +60,9 @@ pub(super) fn degraded(shared: &ReplicaShared) -> Option<String> {
 
 pub(super) async fn run(shared: Arc<ReplicaShared>) {
     let Ok(disk) = shared.disk() else { return };
-    let (mut scrub, mut pause, mut failures) = (IndexScrub::default(), FIRST_PASS, 0_u32);
+    let mut scrub = IndexScrub::default();
+    let mut pause = FIRST_PASS;
+    let mut failures = 0_u32;
     // The index itself is not held during a pause: its open files would keep their space.
     while let Ok(doubts) = shared.durable().map(|durable| durable.index.doubts()) {
         if is_due(&shared) {

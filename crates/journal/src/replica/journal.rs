@@ -341,7 +341,8 @@ impl<L: Log> Journal for Replica<L> {
     }
 
     fn held(&self) -> Vec<FillLevel> {
-        let (shared, options) = (&self.shared, &self.options);
+        let shared = &self.shared;
+        let options = &self.options;
         let queued = options.queue_capacity.saturating_sub(self.queue.capacity());
         let mut held = vec![
             FillLevel::new("queued effects", queued, options.queue_capacity),
@@ -414,8 +415,10 @@ impl<L: Log> Replica<L> {
         queued: QueuedEffect,
         verdict: oneshot::Receiver<Result<crate::Committed, Fault>>,
     ) -> Pending {
-        let (host, queue) = (self.host.clone(), self.queue.clone());
-        let (wait, capacity) = (self.options.queue_wait, self.options.queue_capacity);
+        let host = self.host.clone();
+        let queue = self.queue.clone();
+        let wait = self.options.queue_wait;
+        let capacity = self.options.queue_capacity;
         let shared = Arc::downgrade(&self.shared);
         Pending::new(async move {
             match timeout(&*host, wait, queue.send(queued)).await {

@@ -61,10 +61,8 @@ impl SnapshotChunks for ReplicaChunks {
             let disk = shared.disk()?;
             let (index, durable) = shared.read(|state| (state.index, state.durable.clone()))?;
             let durable = durable.ok_or_else(super::faults::no_disk)?;
-            let manifest = match snapshot.upto > index {
-                true => Some(install::read(&shared, &snapshot)?),
-                false => None,
-            };
+            let manifest =
+                if snapshot.upto > index { Some(install::read(&shared, &snapshot)?) } else { None };
             let incoming = disk.staging.receive(manifest.as_ref(), source, &durable).await;
             Ok(Box::new(incoming.map_err(storage_fault)?) as Box<dyn Incoming>)
         })

@@ -123,7 +123,8 @@ impl Proposals {
             drop(queue);
             return self.reject(proposal_id, &faults::in_doubt("the append ended in doubt"));
         }
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         // Proposals whose callers are gone are dropped. Appends rarely end in doubt, so a full scan is cheap.
         queue.proposals.retain_mut(|pending| {
             pending.doubtful |= pending.proposal_id == proposal_id;

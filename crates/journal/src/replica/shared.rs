@@ -123,7 +123,8 @@ impl ReplicaShared {
 
     /// Replaces the whole state, and completes the waits that the new state satisfies.
     pub(super) fn replace(&self, state: ReplicaState) -> Result<(), Fault> {
-        let (offset, version) = (state.engine.offset(), state.engine.version());
+        let offset = state.engine.offset();
+        let version = state.engine.version();
         let time_ms = state.engine.time_ms();
         let mut current = self.write()?;
         let former = std::mem::replace(&mut *current, state);

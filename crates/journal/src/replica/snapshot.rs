@@ -66,7 +66,8 @@ pub(super) fn read(
         }
     }
     if history.offset() != engine.offset() {
-        let (held, counted) = (history.offset(), engine.offset());
+        let held = history.offset();
+        let counted = engine.offset();
         let what = format_args!("its history ends at offset {held}, its engine at {counted}");
         return Err(unreadable(what));
     }

@@ -32,7 +32,8 @@ impl Weighter<StreamName, Arc<[Offset]>> for Bytes {
 impl StreamLandmarks {
     pub(super) fn new() -> Self {
         let streams = (BYTES_MAX / STREAM_BYTES / 4) as usize;
-        let (hasher, lifecycle) = (Hasher::default(), DefaultLifecycle::default());
+        let hasher = Hasher::default();
+        let lifecycle = DefaultLifecycle::default();
         Self(Cache::with(streams, BYTES_MAX, Bytes, hasher, lifecycle))
     }
 

@@ -18,9 +18,10 @@ pub(super) fn scan<'a>(
 ) -> BoxFuture<'a, Result<Vec<RecordedEvent>, Fault>> {
     Box::pin(async move {
         let mut part = Part { scan: scan.clone(), ..Part::default() };
-        let page = match scan.is_back {
-            true => page_before(shared, &stream, scan.at, limit, Some(&mut part)).await?,
-            false => page(shared, &stream, scan.at, limit, Some(&mut part)).await?,
+        let page = if scan.is_back {
+            page_before(shared, &stream, scan.at, limit, Some(&mut part)).await?
+        } else {
+            page(shared, &stream, scan.at, limit, Some(&mut part)).await?
         };
         // A part of an effect fills a page, so only the last effect can be cut.
         let rest = part.cut.filter(|(offset, _)| *offset == page.upto).map(|(_, rest)| rest);

@@ -147,7 +147,8 @@ impl ArchivedSegments {
     /// Reads every record of every segment, and reports each file.
     pub fn verify(&self) -> Vec<FileReport> {
         let report = |name: ArchivedName| {
-            let (path, ArchivedName { first, last, .. }) = (self.dir.join(name.file()), name);
+            let path = self.dir.join(name.file());
+            let ArchivedName { first, last, .. } = name;
             let records = counted_noun(last - first + 1, "record");
             let read = self.read(name, &mut |_| true);
             FileReport::new(path, read.map(|_| format!("{records}, offsets {first} to {last}")))
@@ -169,7 +170,8 @@ impl ArchivedSegments {
         let note = replica_dir.join(format!("{hash:016x}.archive-used"));
         match self.files.open(&note, if is_empty { Open::Read } else { Open::Create }) {
             Ok(_) if is_empty => {
-                let (dir, note) = (self.dir.display(), note.display());
+                let dir = self.dir.display();
+                let note = note.display();
                 let message = format!(
                     "the archive {dir} has lost all its segments; mount its volume, or delete {note} if you have \
                      moved them away"

@@ -159,7 +159,8 @@ impl DurableState {
                 Some(record) => record,
                 None => self.decode_shared(offset, self.read_back(&mut reader, offset)?)?,
             };
-            let (own, record) = (record.places_of(stream), &record.record);
+            let own = record.places_of(stream);
+            let record = &record.record;
             next = record.before(&own);
             if next.is_some_and(|before| before >= offset) {
                 return Err(unreadable(offset));
@@ -183,7 +184,8 @@ impl DurableState {
         limit: usize,
     ) -> Result<Page, Fault> {
         let mut page = Page { events: Vec::new(), upto: after };
-        let (mut scanned, mut bytes) = (0, 0);
+        let mut scanned = 0;
+        let mut bytes = 0;
         for next in self.archive.records_after(after) {
             let (offset, record) = next.map_err(|error| self.fault(error))?;
             let record = decode(offset, record)?;
@@ -211,7 +213,8 @@ impl DurableState {
         limit: usize,
     ) -> Result<Page, Fault> {
         let mut page = Page { events: Vec::new(), upto: last.next() };
-        let (mut scanned, mut bytes) = (0, 0);
+        let mut scanned = 0;
+        let mut bytes = 0;
         let mut reader = BackwardReader::new(&self.archive);
         while page.upto > Offset(1) {
             let offset = Offset(page.upto.0 - 1);
@@ -271,7 +274,8 @@ impl DurableState {
                 }
                 self.decode_shared(offset, bytes)?
             };
-            let (own, record) = (record.places_of(walk.stream), &record.record);
+            let own = record.places_of(walk.stream);
+            let record = &record.record;
             if own.is_empty() {
                 return match from == WalkFrom::Effect(offset) {
                     true => Ok(WalkEnd::NotInStream),
@@ -343,7 +347,8 @@ impl Memtable {
         }
         record.removed.tags.iter().for_each(|tag| self.state.put_tag(tag, offset));
         if let Some(key) = effect.key.as_ref().filter(|_| !record.removed.answer) {
-            let (id, payload_hash) = (effect.id, effect.payload_hash);
+            let id = effect.id;
+            let payload_hash = effect.payload_hash;
             let head = KeyHead { id, offset, payload_hash, expires_ms: record.key_expires_ms };
             self.keys.insert(KeyDigest::of(key), head);
         }

@@ -132,7 +132,8 @@ impl Heads {
     /// Prefetches all heads that the engine may read while it applies `entry`.
     pub(crate) fn prefetch(&mut self, entry: &Entry) -> Result<(), SegmentError> {
         let Some(older) = &mut self.older else { return Ok(()) };
-        let (memtable, prefetched) = (&self.memtable, &mut self.prefetched);
+        let memtable = &self.memtable;
+        let prefetched = &mut self.prefetched;
         clear(&mut prefetched.streams);
         clear(&mut prefetched.records);
         clear(&mut prefetched.tags);

@@ -47,8 +47,10 @@ impl DirectoryObjects {
             Err(ObjectError::NotFound) => true,
             Err(error) => return Err(error),
         };
-        let (files, path) = (&*self.files, self.dir.join(name));
-        let (dir, new) = (path.parent().unwrap_or(&self.dir), unfinished(files, &path)?);
+        let files = &*self.files;
+        let path = self.dir.join(name);
+        let dir = path.parent().unwrap_or(&self.dir);
+        let new = unfinished(files, &path)?;
         let file = match files.open(&new, Open::Create) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 files.create_dir(dir).await?;
@@ -146,7 +148,8 @@ impl File for WindowFile {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let (mut window, mut filled) = (self.window.lock(), 0);
+        let mut window = self.window.lock();
+        let mut filled = 0;
         while filled < buffer.len() {
             let at = offset + filled as u64;
             if at < self.length && rest_of(&window, at).is_none() {

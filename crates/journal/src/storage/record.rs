@@ -52,7 +52,8 @@ impl Record {
     pub(crate) fn encode(self) -> Bytes {
         let mut bytes = Vec::with_capacity(4 + 16 * self.links.len());
         put_head(&mut bytes, self.links.iter().copied(), &self.removed);
-        let (effects, elapsed_ms) = (vec![self.effect], self.key_expires_ms);
+        let effects = vec![self.effect];
+        let elapsed_ms = self.key_expires_ms;
         Entry { effects, elapsed_ms, ..Entry::default() }.encode_after(bytes)
     }
 
@@ -109,7 +110,9 @@ impl Record {
         position: Position,
     ) -> impl DoubleEndedIterator<Item = RecordedEvent> {
         let Self { effect, links, removed, .. } = self;
-        let (at, id, metadata) = (effect.at, effect.id, effect.metadata);
+        let at = effect.at;
+        let id = effect.id;
+        let metadata = effect.metadata;
         let events = effect.events.into_iter().zip(links).enumerate();
         events.map(move |(index, (event, place))| {
             let mut meta = EventMeta::new(position, event.stream, place.version, at);
@@ -128,12 +131,15 @@ impl Record {
 
     /// The one of its [`events`](Self::events) at `place`.
     pub(crate) fn event(&self, place: usize, position: Position) -> RecordedEvent {
-        let (effect, (index, version)) = (&self.effect, self.index_and_version(place));
+        let effect = &self.effect;
+        let (index, version) = self.index_and_version(place);
         let event = &effect.events[place];
         let mut meta = EventMeta::new(position, event.stream.clone(), version, effect.at);
-        (meta.index, meta.message_id) = (index, effect.id);
+        meta.index = index;
+        meta.message_id = effect.id;
         add_metadata(&mut meta, &effect.metadata);
-        let (name, tags) = ((*event.name).into(), event.tags[..].into());
+        let name = (*event.name).into();
+        let tags = event.tags[..].into();
         RecordedEvent { name, schema: event.schema, payload: event.payload.clone(), tags, meta }
     }
 

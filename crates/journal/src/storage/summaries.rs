@@ -135,7 +135,8 @@ impl Summaries<Causes> {
 impl<B: Block> Summaries<B> {
     /// The summaries of the replica in `dir`.
     pub(crate) fn open(files: Arc<dyn Files>, dir: &Path, incarnation: u64) -> Self {
-        let (ranges, recent) = (OnceLock::new(), Mutex::default());
+        let ranges = OnceLock::new();
+        let recent = Mutex::default();
         Self { files, dir: dir.join("summaries"), incarnation, ranges, recent }
     }
 

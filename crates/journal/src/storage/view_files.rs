@@ -26,7 +26,8 @@ impl WholeBackup {
         files: &dyn Files,
         data_dir: &Path,
     ) -> Result<(), BackupError> {
-        let (dir, names) = (data_dir.join(Self::VIEWS_DIR), self.backup().attached);
+        let dir = data_dir.join(Self::VIEWS_DIR);
+        let names = self.backup().attached;
         for former in list_if_found(files, &dir).at(&dir)? {
             files.remove(&dir.join(former)).at(&dir)?;
         }
@@ -78,7 +79,8 @@ impl Backups {
         let mut taken = Vec::new();
         // Of two views with one name, the node's own is taken.
         for part in ["views", "tables", WholeBackup::VIEWS_DIR] {
-            let (dir, earlier) = (data_dir.join(part), taken.len());
+            let dir = data_dir.join(part);
+            let earlier = taken.len();
             let listed = list_if_found(files, &dir).at(&dir)?;
             let tables: Vec<_> =
                 listed.iter().filter_map(|file| TableFile::parse(file, incarnation)).collect();

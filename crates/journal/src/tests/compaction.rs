@@ -285,7 +285,8 @@ fn a_corrupt_segment_stays_until_a_peer_has_sent_its_next_generation() {
             catch_up(&model.journal, &follower);
         }
         assert!(history(&other).contains(&corrupt) && follower.degraded().is_some());
-        let (own, peer) = (follower.log().repairable(), model.journal.log().repairable());
+        let own = follower.log().repairable();
+        let peer = model.journal.log().repairable();
         for segment in own.damaged() {
             if let Some(part) = peer.part(&segment, 0, 1 << 20).expect("an answer") {
                 let mut incoming = own.repair(&segment, part.length).expect("accepted");

@@ -72,7 +72,8 @@ fn an_idle_node_compresses_once_no_transfer_is_open() {
         assert_verifies(&host);
 
         // The checkpoint of this backup is from before the compression.
-        let (backups, other) = (Backups::new("/backups"), machine(2));
+        let backups = Backups::new("/backups");
+        let other = machine(2);
         let from = model.journal.checkpoint().checkpoint;
         model.journal.backup(backups.clone(), from).await.expect("a backup");
         let whole = backups.whole(&host.files(), Which::default()).expect("it is whole");
@@ -161,7 +162,8 @@ fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
             follower.log().apply(&model.journal.log().delivered()[..entries]).expect("applied");
             follower.log().checkpoint().await.expect("a checkpoint");
             other.disk().flip_bit(FIRST, 100).expect("there");
-            let (own, peer) = (follower.log().repairable(), model.journal.log().repairable());
+            let own = follower.log().repairable();
+            let peer = model.journal.log().repairable();
             own.scrub(0);
             let segment = own.damaged()[0];
             let part = peer.part(&segment, 0, 1 << 20).expect("an answer").expect("a copy");
@@ -169,7 +171,8 @@ fn a_peer_repairs_a_tail_or_a_segment_that_it_has_compressed() {
             incoming.take(PieceOffset::default(), &part.bytes).await.expect("taken");
             assert_eq!(own.damaged(), []);
 
-            let (backups, from) = (Backups::new("/backups"), follower.applied().get());
+            let backups = Backups::new("/backups");
+            let from = follower.applied().get();
             follower.backup(backups, from).await.expect("a backup");
             let file = other.disk().contents(FIRST).expect("a file");
             assert_eq!(part.bytes == file, segment.is_sealed, "a backup has no later records");
@@ -254,8 +257,8 @@ fn a_power_failure_loses_nothing_in_a_compression_or_after_a_fallback_into_a_blo
             });
         for state in CrashStates::new(recording, 1).random(1) {
             catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
-                let (host, after) =
-                    (VirtualHost::with_disk(1, state.disk), (state.after, state.lost));
+                let host = VirtualHost::with_disk(1, state.disk);
+                let after = (state.after, state.lost);
                 host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
                 let journal = open(&host, on_disk(&host)).await;
                 let applied =

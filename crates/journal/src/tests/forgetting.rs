@@ -65,7 +65,8 @@ fn tools_leave_forgotten_events_out_before_any_compaction() {
         model.checkpoint().await;
         model.forget_all().await;
         // The marks are in the log alone.
-        let (mut events, log) = (Vec::new(), model.journal.log().delivered().into_iter().map(Ok));
+        let mut events = Vec::new();
+        let log = model.journal.log().delivered().into_iter().map(Ok);
         let dumped = dump_history(&host.files(), "/data".as_ref(), 7, log, |effect| {
             events.extend(effect.events);
             true

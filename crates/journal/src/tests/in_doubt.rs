@@ -123,7 +123,8 @@ async fn the_clock_keeps_the_time_of_an_entry_that_follows_one_of_a_former_leade
     journal.log().script([Step::DoubtWithheld]);
     let own = journal.commit(append(session, 1, "a"));
     tokio::time::sleep(Duration::from_millis(1)).await;
-    let (engine, wall) = (journal.engine().active, Timestamp::from_millis(0));
+    let engine = journal.engine().active;
+    let wall = Timestamp::from_millis(0);
     let former = Entry { engine, elapsed_ms: 0, wall, effects: Vec::new() };
     journal.log().deliver(former.encode()).unwrap();
     assert_eq!(journal.log().deliver_withheld(), 1);
@@ -156,7 +157,8 @@ async fn an_elected_node_counts_no_time_that_an_entry_of_the_former_leader_count
     journal.log().script([Step::DoubtWithheld]);
     let own = journal.commit(append(session, 1, "a"));
     tokio::time::sleep(Duration::from_millis(1)).await;
-    let (engine, wall) = (journal.engine().active, Timestamp::from_millis(0));
+    let engine = journal.engine().active;
+    let wall = Timestamp::from_millis(0);
     let former = Entry { engine, elapsed_ms: 4000, wall, effects: Vec::new() };
     journal.log().deliver(former.encode()).unwrap();
     journal.log().deliver_withheld();

@@ -21,7 +21,8 @@ fn keyed(model: &mut Model, name: &str, key_retention_ms: u64) -> Effect {
 
 /// Checks that a lookup and the engine both know the key, as recorded at `offset`.
 async fn assert_known(model: &mut Model, name: &str, offset: Offset) {
-    let (journal, id) = (Arc::clone(&model.journal), MessageId::new(SessionId(1), 1 << 40));
+    let journal = Arc::clone(&model.journal);
+    let id = MessageId::new(SessionId(1), 1 << 40);
     assert_eq!(journal.lookup(id, Some(&key(name)), 77), Lookup::Known { offset }, "{name}");
     assert_eq!(journal.lookup(id, Some(&key(name)), 78), Lookup::PayloadMismatch);
     assert_eq!(journal.recorded(id, Some(&key(name))).await, Ok(Some((offset, 0))));

@@ -133,13 +133,15 @@ impl Model {
 
     /// Requests all compactions that are due, and returns their number.
     pub(super) async fn request_compactions(&mut self) -> u64 {
-        let (mut after, mut requested) = (Offset::ZERO, 0);
+        let mut after = Offset::ZERO;
+        let mut requested = 0;
         while let Some(compaction) =
             self.journal.plan_compaction_for(after, self.readers).await.expect("a plan")
         {
             after = compaction.last;
             if !compaction.records.is_empty() {
-                let (records, conditions) = (compaction.records, compaction.conditions);
+                let records = compaction.records;
+                let conditions = compaction.conditions;
                 let effect = Effect { records, conditions, ..self.effect() };
                 self.commit(effect).await;
                 requested += 1;
@@ -151,7 +153,8 @@ impl Model {
     /// Checks each way to read `journal`.
     pub(super) async fn check(&self, journal: &dyn Journal) {
         assert_eq!(read_all(journal, 7).await.expect("all pages"), self.events);
-        let (mut before, mut backwards) = (Offset(u64::MAX), Vec::new());
+        let mut before = Offset(u64::MAX);
+        let mut backwards = Vec::new();
         while before > Offset(1) {
             let page = journal.page_before(before, &Filter::All, 7).await.expect("a page");
             backwards.extend(page.events);
@@ -172,14 +175,16 @@ impl Model {
             let expected = own.iter().filter(|event| event.meta.version > after);
             assert!(slice.events.iter().eq(expected), "{stream} after version {after}");
         }
-        let (mut after, mut forwards) = (Offset::ZERO, Vec::new());
+        let mut after = Offset::ZERO;
+        let mut forwards = Vec::new();
         while after < journal.applied().get() {
             let page = journal.stream_page(stream, after, 3).await.expect("a page");
             forwards.extend(page.events);
             after = page.upto;
         }
         assert_eq!(forwards, own);
-        let (mut before, mut backwards) = (Offset(u64::MAX), Vec::new());
+        let mut before = Offset(u64::MAX);
+        let mut backwards = Vec::new();
         while before > Offset(1) {
             let page = journal.stream_page_before(stream, before, 3).await.expect("a page");
             backwards.extend(page.events);

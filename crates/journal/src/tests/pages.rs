@@ -24,7 +24,8 @@ impl JournalHarness for OnDisk {
 
     async fn open(&mut self) -> Arc<dyn Journal> {
         let journal = on_disk(&self.0).await;
-        let (log, applied) = (Arc::downgrade(&journal), Arc::clone(&journal));
+        let log = Arc::downgrade(&journal);
+        let applied = Arc::clone(&journal);
         let checkpoints = async move {
             for due in [100, 101, 230, 231, 500] {
                 applied.applied().reach(Offset(due)).await;
@@ -83,7 +84,9 @@ fn each_page_of_a_long_stream_passes_few_events() {
             false
         }));
         let reads = || count.load(Ordering::Relaxed);
-        let (mut after, mut most, mut events) = (Offset::ZERO, 0, 0);
+        let mut after = Offset::ZERO;
+        let mut most = 0;
+        let mut events = 0;
         while after < journal.applied().get() {
             let before = reads();
             let page = journal.stream_page(&stream, after, 50).await.unwrap();
@@ -98,7 +101,8 @@ fn each_page_of_a_long_stream_passes_few_events() {
         assert_eq!(events, EVENTS);
         // One read has many records.
         assert!((5..20).contains(&most), "a page took {most} reads");
-        let (mut before, mut most) = (Offset(u64::MAX), 0);
+        let mut before = Offset(u64::MAX);
+        let mut most = 0;
         while before > Offset(1) {
             let start = reads();
             before = journal.stream_page_before(&stream, before, 50).await.unwrap().upto;
@@ -122,7 +126,8 @@ async fn pages_from_the_end_of_a_growing_stream_leave_those_from_its_beginning_l
     }
     // The first time adds landmarks, at which the pages of the second one end.
     for _ in 0..2 {
-        let (mut after, mut pages) = (Offset::ZERO, Vec::new());
+        let mut after = Offset::ZERO;
+        let mut pages = Vec::new();
         while after < journal.applied().get() {
             let page = journal.stream_page(&stream, after, 1000).await.unwrap();
             pages.push(page.events.len());
@@ -142,7 +147,8 @@ async fn page_ends_by_its_bytes() {
         effect.events[0].payload = vec![0; PAGE_BYTES / 3 + 1].into();
         journal.commit(effect).await.unwrap();
     }
-    let (stream, all) = (StreamName::from_stored("a"), Filter::All);
+    let stream = StreamName::from_stored("a");
+    let all = Filter::All;
     let pages = [
         journal.page(Offset(1), &all, 100).await,
         journal.page_before(Offset(9), &all, 100).await,

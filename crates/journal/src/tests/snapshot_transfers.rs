@@ -329,7 +329,8 @@ fn installed_snapshot_can_be_sent_to_another_replica() {
         // Its snapshot is the installed one, whose files have other names here.
         for restart in [false, true] {
             let replica = if restart { open(&host).await.expect("again") } else { second.clone() };
-            let (snapshot, random) = (first.snapshot.clone(), Random::new(5));
+            let snapshot = first.snapshot.clone();
+            let random = Random::new(5);
             let sender = Leader { host: host.clone(), replica, random, snapshot };
             let third = machine(7);
             let follower = open(&third).await.expect("a new disk");
@@ -343,7 +344,8 @@ fn installed_snapshot_can_be_sent_to_another_replica() {
 fn outgoing_snapshot_stays_readable_during_checkpoints() {
     catga_virtual_host::run(1, async |_| {
         let mut leader = Leader::new(1, 3).await;
-        let (model, upto) = (leader.model().await, leader.snapshot.upto);
+        let model = leader.model().await;
+        let upto = leader.snapshot.upto;
         let mut outgoing = leader.replica.log().pieces().open(&leader.snapshot).expect("open");
         let host = machine(1);
         let follower = open(&host).await.expect("a new disk");

@@ -55,7 +55,9 @@ async fn replica_returns_the_verdicts_of_the_engine() {
     for seed in 0..SEEDS {
         let (journal, verdicts) = random_journal(&mut Random::new(seed)).await;
         let mut engine = Engine::new(MemoryState::new(), Limits::default());
-        let (mut out, mut alone, mut versions) = (Applied::default(), Vec::new(), Vec::new());
+        let mut out = Applied::default();
+        let mut alone = Vec::new();
+        let mut versions = Vec::new();
         for delivered in journal.log().delivered() {
             let entry = Entry::decode(&delivered.entry).unwrap();
             engine.apply(&entry, &delivered.entry, &mut out).unwrap();
@@ -89,10 +91,12 @@ async fn snapshot_and_later_entries_equal_a_full_replay() {
         assert_eq!(visible_state(&*restored).await, visible_state(&*half).await, "seed {seed}");
         restored.log().apply(tail).unwrap();
         assert_eq!(visible_state(&*restored).await, visible_state(&*journal).await, "seed {seed}");
-        let (one, other) = (restored.log().snapshot(), journal.log().snapshot());
+        let one = restored.log().snapshot();
+        let other = journal.log().snapshot();
         assert_eq!(one, other, "seed {seed}: equal states give equal bytes");
         let next = random_effect(&mut random, catga_vocabulary::SessionId(1));
-        let (one, other) = (restored.commit(next.clone()).await, journal.commit(next).await);
+        let one = restored.commit(next.clone()).await;
+        let other = journal.commit(next).await;
         assert_eq!(one, other, "seed {seed}");
     }
 }

@@ -21,7 +21,8 @@ const EVENTS: u64 = 100;
 
 /// The offsets that a reader visits, in one direction.
 fn visited(journal: &dyn Journal, search: &Search, is_back: bool) -> Vec<u64> {
-    let (last, mut visited) = (journal.applied().get(), Vec::new());
+    let last = journal.applied().get();
+    let mut visited = Vec::new();
     let mut at = if is_back { last.next() } else { Offset::ZERO };
     while at != if is_back { Offset(1) } else { last } {
         let skipped =
@@ -58,10 +59,11 @@ fn searches_visit_their_events_and_few_others_whatever_happens_to_the_files() {
         for number in 0..EFFECTS {
             let events = (0..EVENTS).map(|_| event("s/1", number)).collect();
             let mut effect = Effect { events, ..model.effect() };
-            let (name, tag, id) =
-                (format!("rare.{number}"), Tag::new("t", &number), format!("c-{number}"));
-            (effect.events[7].name, effect.events[9].tags) =
-                (name.clone().into(), vec![tag.clone()]);
+            let name = format!("rare.{number}");
+            let tag = Tag::new("t", &number);
+            let id = format!("c-{number}");
+            effect.events[7].name = name.clone().into();
+            effect.events[9].tags = vec![tag.clone()];
             effect.metadata.correlation = Some(id.as_str().into());
             // One effect in the middle is later than all others.
             effect.at = Timestamp::from_millis(if number == 500 { 9000 } else { number });
@@ -82,7 +84,8 @@ fn searches_visit_their_events_and_few_others_whatever_happens_to_the_files() {
             names.retain(|name| name.ends_with(".summary2"));
             names
         };
-        let (names, few) = (summaries(), EFFECTS as usize / 7);
+        let names = summaries();
+        let few = EFFECTS as usize / 7;
         assert_eq!(names.len(), 2);
         assert!(most_visited(&*model.journal, &searches) < few);
         host.disk().flip_bit(format!("/data/summaries/{}", names[0]), 2000).expect("there");

@@ -59,7 +59,8 @@ impl Collection {
         from: u64,
         limit: usize,
     ) -> Result<Vec<(Span, Vec<Bytes>)>, StoreError> {
-        let (filter, limit) = (doc! { "_id": { "$gte": int(from) } }, int(limit as u64));
+        let filter = doc! { "_id": { "$gte": int(from) } };
+        let limit = int(limit as u64);
         let find = doc! {
             "find": &*self.name, "filter": filter, "sort": { "_id": 1 }, "limit": limit, "batchSize": limit,
         };
@@ -113,7 +114,8 @@ impl Collection {
         let mut found = self.connections.find(find).await?;
         let number = |document: &Document, field| self.connections.number(document, field);
         let Some(floor) = found.pop().filter(|last| number(last, "_id") == Ok(0)) else {
-            let (location, name) = (&self.connections.server.location, &self.name);
+            let location = &self.connections.server.location;
+            let name = &self.name;
             return Err(StoreError::Missing(format!(
                 "MongoDB at {location} has no journal in the collection {name}"
             )));

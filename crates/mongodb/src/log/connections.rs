@@ -110,7 +110,8 @@ impl Connections {
     pub(super) async fn write(self: &Arc<Self>, mut write: Document) -> Result<i32, StoreFailure> {
         let concern = doc! { "w": "majority", "j": true, "wtimeout": SERVER_TIMEOUT_MILLIS };
         write.extend(doc! { "writeConcern": concern, "maxTimeMS": SERVER_TIMEOUT_MILLIS });
-        let (answer, location) = (self.run(write).await?, &self.server.location);
+        let answer = self.run(write).await?;
+        let location = &self.server.location;
         if let Ok(error) = answer.get_document("writeConcernError") {
             let (_, message) = code_and_message(error);
             return Err(StoreFailure::Unknown(format!(

@@ -42,7 +42,8 @@ pub(super) fn is_unauthorized(error: &Error) -> bool {
 }
 
 fn no_primary(server: &Server) -> StoreError {
-    let (location, members) = (&server.location, server.topology.members());
+    let location = &server.location;
+    let members = server.topology.members();
     let why = members.join("; ");
     if members.is_empty() {
         StoreError::Unusable(format!(

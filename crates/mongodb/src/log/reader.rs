@@ -76,13 +76,15 @@ impl TapeReader {
 
     async fn read_page(&mut self) -> Result<(), StoreError> {
         self.announcements.clear();
-        let (collection, wanted) = (&self.collection, self.after.saturating_add(1));
+        let collection = &self.collection;
+        let wanted = self.after.saturating_add(1);
         let mut next = match self.previous {
             Some(previous) => previous.last + 1,
             None => collection.last_up_to(wanted).await?.map_or(1, |batch| batch.first),
         };
         let page_size = &collection.connections.page_size;
-        let (most, began) = (page_size.batches(), Instant::now());
+        let most = page_size.batches();
+        let began = Instant::now();
         let batches = collection.batches(next, most).await;
         page_size.note(batches.is_ok(), began.elapsed());
         let batches = batches?;
@@ -117,7 +119,8 @@ impl TapeReader {
             }
             let places = span.first..=span.last;
             self.page.extend(places.zip(records).filter(|it| it.0 >= wanted).map(|it| it.1));
-            (self.previous, next) = (Some(span), span.last + 1);
+            self.previous = Some(span);
+            next = span.last + 1;
         }
         Ok(())
     }

@@ -62,7 +62,8 @@ impl MongoStore {
         incarnation: u64,
         creates: bool,
     ) -> Result<Arc<dyn Tape>, StoreError> {
-        let (settings, connections) = (self.prepare().await?, self.connections.clone());
+        let settings = self.prepare().await?;
+        let connections = self.connections.clone();
         let name = connections.names.tape(incarnation).into();
         let collection = Collection { connections, name };
         check_collection(&self.connections, &collection.name).await?;

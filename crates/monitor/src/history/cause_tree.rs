@@ -226,7 +226,8 @@ impl CauseEffect {
         position: String,
         cause: String,
     ) -> Self {
-        let (metadata, text) = (&effect.metadata, |text: Option<&str>| text.map(str::to_owned));
+        let metadata = &effect.metadata;
+        let text = |text: Option<&str>| text.map(str::to_owned);
         Self {
             position,
             cause,

@@ -239,10 +239,13 @@ impl FoundIds {
         id: &str,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        let (mut open, mut of_group) = (SagaFilter::default(), SagaFilter::default());
+        let mut open = SagaFilter::default();
+        let mut of_group = SagaFilter::default();
         open.text = Some(SearchText::new(id));
-        let (mut keyed, mut troubled) = (open.clone(), open.clone());
-        (keyed.key, troubled.scope) = (id.to_owned(), SagaScope::Troubled);
+        let mut keyed = open.clone();
+        let mut troubled = open.clone();
+        keyed.key = id.to_owned();
+        troubled.scope = SagaScope::Troubled;
         let group =
             id.split(':').next().filter(|it| it.len() == 16 && u64::from_str_radix(it, 16).is_ok());
         of_group.cause = group.map(str::to_lowercase);
@@ -264,11 +267,13 @@ impl FoundIds {
         let mut near = SagaFilter::default();
         for head in self.streams.clone() {
             let name = StreamName::from_stored(head.stream.as_str());
-            (near.scope, near.text) = (SagaScope::All, Some(SearchText::new(&name.key())));
+            near.scope = SagaScope::All;
+            near.text = Some(SearchText::new(&name.key()));
             let page = Trails(node).journal().stream_page(&name, Offset::ZERO, 1).await?;
             let first = page.events.first().map(|it| it.meta.position);
             for at in first.into_iter().chain(head.position.parse().ok()) {
-                let (from, part) = ((at.offset.0 + NEAR).to_string(), budget.part(5));
+                let from = (at.offset.0 + NEAR).to_string();
+                let part = budget.part(5);
                 let page = node.sagas().find(&near, &from, ITEMS_MAX, &|| part.is_spent()).await?;
                 self.add_sagas(page.items);
             }
@@ -297,8 +302,8 @@ impl FoundIds {
         {
             let page = Trails(node).journal().records(SENDS, &[SENDS, &from].concat(), 256).await?;
             for (key, record) in &page.records {
-                let (name, input) =
-                    (&key.as_str()[SENDS.len()..], Trails(node).send_input(key, &record.value));
+                let name = &key.as_str()[SENDS.len()..];
+                let input = Trails(node).send_input(key, &record.value);
                 let has_text = text.is_in(name)
                     || input.is_some_and(|it| text.match_in_json("", &it).is_some());
                 if has_text && !self.sends.iter().any(|it| it == name) {
@@ -360,7 +365,8 @@ impl FoundIds {
         id: &str,
         budget: &ScanBudget,
     ) -> Result<(), Fault> {
-        let (journal, mut search) = (Trails(node).journal(), Search::default());
+        let journal = Trails(node).journal();
+        let mut search = Search::default();
         search.correlation = Some(id.into());
         let mut before = journal.applied().get().next();
         while before > Offset(1) && self.correlated.is_none() && !budget.is_spent() {
@@ -371,7 +377,8 @@ impl FoundIds {
             }
             let page = journal.page_before(before, &Filter::All, PAGE).await?;
             let event = page.events.iter().find(|it| it.meta.correlation == search.correlation);
-            (self.correlated, before) = (event.map(StreamHead::from), page.upto);
+            self.correlated = event.map(StreamHead::from);
+            before = page.upto;
         }
         Ok(())
     }

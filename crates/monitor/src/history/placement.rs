@@ -89,7 +89,9 @@ impl<'n> Placement<'n> {
         if effect.has_forgotten {
             self.gap(Gap::Forgotten);
         }
-        let (sagas, mut of_sagas, mut events) = (self.node.sagas(), Vec::new(), Vec::new());
+        let sagas = self.node.sagas();
+        let mut of_sagas = Vec::new();
+        let mut events = Vec::new();
         for event in &effect.events {
             match sagas.decode(event) {
                 Some(decoded) => of_sagas.push((event, decoded)),
@@ -101,7 +103,8 @@ impl<'n> Placement<'n> {
         of_sagas.sort_by_key(|(_, decoded)| decoded.parent.is_some());
         let cause = effect.metadata.causation.and_then(|id| self.effects.get(&id)).cloned();
         let (parent, causing_events) = cause.unzip();
-        let (is_root, known_sagas) = (self.causes.is_empty(), self.sagas.len());
+        let is_root = self.causes.is_empty();
+        let known_sagas = self.sagas.len();
         let mut owner = self.job(trail, parent, &causing_events.unwrap_or_default());
         for (event, decoded) in of_sagas {
             let changed = self.saga_event(event, decoded, owner.or(parent));
@@ -123,14 +126,16 @@ impl<'n> Placement<'n> {
             events.iter().take(EVENTS_MAX).map(|it| self.event(owner, it)).collect();
         for (name, command) in &trail.sends {
             let send = self.push(Some(owner), named(CauseKind::Send, command, CauseState::Open));
-            (self.causes[send].detail, self.causes[send].position) = (Some(name.clone()), None);
+            self.causes[send].detail = Some(name.clone());
+            self.causes[send].position = None;
             self.causes[send].began = Some(effect.at.to_string());
             if let Some((replaced, _)) = self.sends.insert(name.clone(), (send, effect.offset)) {
                 self.change(replaced).state = CauseState::Dropped;
             }
         }
         if effect.offset > self.after {
-            let (position, owner) = (self.position(effect.offset), self.causes[owner].id.clone());
+            let position = self.position(effect.offset);
+            let owner = self.causes[owner].id.clone();
             self.tree.effects.push(CauseEffect::of(trail, position, owner));
         }
         let may_cause = is_root
@@ -147,7 +152,8 @@ impl<'n> Placement<'n> {
             Actor::Send { name, is_done } => {
                 let known = self.sends.get(name).map(|(send, _)| *send);
                 let send = known.unwrap_or_else(|| {
-                    let (kind, detail) = (CauseKind::Send, Some(name.clone()));
+                    let kind = CauseKind::Send;
+                    let detail = Some(name.clone());
                     self.push(parent, Cause { kind, detail, ..Cause::default() })
                 });
                 let cause = self.change(send);
@@ -203,8 +209,11 @@ impl<'n> Placement<'n> {
     }
 
     fn event(&mut self, owner: Index, event: &RecordedEvent) -> Index {
-        let (meta, cause) = (&event.meta, named(CauseKind::Event, &event.name, CauseState::Done));
-        let (stream, version, index) = (meta.stream.to_string(), meta.version, meta.index);
+        let meta = &event.meta;
+        let cause = named(CauseKind::Event, &event.name, CauseState::Done);
+        let stream = meta.stream.to_string();
+        let version = meta.version;
+        let index = meta.index;
         let event = Some(CauseEvent { stream, version, index });
         let index = self.push(Some(owner), Cause { event, ..cause });
         self.events.insert(index, (self.offset, Vec::new()));
@@ -299,7 +308,8 @@ fn show(trails: Trails<'_>, cause: &mut Cause, state: Delivered) {
         Delivered::Passed => CauseState::Done,
         Delivered::Discarded => CauseState::Dropped,
         Delivered::Failed { attempts, error, is_dead_letter } => {
-            (cause.failures, cause.error) = (Some(attempts), Some(short(&trails.shown(error))));
+            cause.failures = Some(attempts);
+            cause.error = Some(short(&trails.shown(error)));
             if is_dead_letter { CauseState::DeadLetter } else { CauseState::Failing }
         }
     };

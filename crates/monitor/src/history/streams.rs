@@ -68,12 +68,14 @@ pub async fn recent_streams(
     let declared = Inventory::of(node).events.values().filter_map(|event| event.category);
     let mut categories = BTreeSet::new();
     categories.extend(declared.map(str::to_owned));
-    let (mut items, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut items = Vec::new();
+    let mut seen = BTreeSet::new();
     let mut before = node.position().offset.next();
     while before > Offset(1) && items.len() < STREAMS_MAX && !budget.is_spent() {
         let page = Trails(node).journal().page_before(before, &Filter::All, PAGE).await?;
         for event in &page.events {
-            let (stream, own) = (&event.meta.stream, event.meta.stream.category());
+            let stream = &event.meta.stream;
+            let own = event.meta.stream.category();
             let is_of_program = !own.starts_with("catga.");
             if is_of_program && categories.len() < CATEGORIES_MAX && !categories.contains(own) {
                 categories.insert(own.to_owned());

@@ -50,7 +50,8 @@ impl CauseTrees {
         budget: &'a ScanBudget,
     ) -> BoxFuture<'a, Result<Result<CauseTree, WrongPosition>, Fault>> {
         Box::pin(async move {
-            let (trails, applied) = (Trails(node), node.position());
+            let trails = Trails(node);
+            let applied = node.position();
             if let Some(wrong) = check(position, applied, &trails.restores().await?) {
                 return Ok(Err(wrong));
             }
@@ -90,7 +91,8 @@ impl CauseTrees {
         let end = trails.journal().applied().get();
         let mut search = EffectSearch::between(known.upto, end);
         // The effects that need no search, and up to where each saga's are among them.
-        let (mut due, mut sagas) = (BinaryHeap::new(), BTreeMap::new());
+        let mut due = BinaryHeap::new();
+        let mut sagas = BTreeMap::new();
         known.effects.iter().for_each(|offset| due.push(Reverse(*offset)));
         let mut effects = Vec::new();
         let has_more = loop {

@@ -196,11 +196,13 @@ impl NodeReport {
 
     /// Returns the kinds of the bridges and tables by their names.
     fn read_metrics(&mut self, text: &str) -> BTreeMap<String, String> {
-        let (mut kinds, mut sagas) = (BTreeMap::new(), Vec::new());
+        let mut kinds = BTreeMap::new();
+        let mut sagas = Vec::new();
         let mut backlogs = BTreeMap::<String, SendBacklog>::new();
         let mut failing_sends = 0;
         for sample in samples(text) {
-            let (label, value) = (|name| sample.label(name).into_owned(), sample.value as u64);
+            let label = |name| sample.label(name).into_owned();
+            let value = sample.value as u64;
             let system =
                 |name, kind: &str| System { name, kind: kind.to_owned(), is_down: value > 0 };
             match sample.name {

@@ -8,7 +8,8 @@ use crate::recorder::Recorder;
 const AWAY_MS: u64 = 60_000;
 
 pub(crate) fn findings(recorder: &Recorder) -> Vec<Finding> {
-    let (status, now_ms) = (recorder.node.cluster().status(), recorder.node.host().wall_ms());
+    let status = recorder.node.cluster().status();
+    let now_ms = recorder.node.host().wall_ms();
     // With the log on a server, a node that was scaled away is still listed for an hour.
     let members = status.members.iter().filter(|_| status.guarantees.log == "raft");
     let away = members.filter(|it| it.state == MemberState::Unreachable).map(|it| it.name.as_str());

@@ -82,7 +82,8 @@ impl Evidence {
         let minutes = SeriesQuery::new(60 * (LAG_MINUTES as u32 + 1), LAG_MINUTES as u32 + 1)
             .select(Metric::Commands, Split::Subject)
             .select(Metric::Lag, Split::Subject);
-        let (minute, minutes) = (monitor.series(&minute), monitor.series(&minutes));
+        let minute = monitor.series(&minute);
+        let minutes = monitor.series(&minutes);
         let (minute, minutes, hot_streams, profile) =
             join4(minute, minutes, HotStreams::of(monitor), LastProfile::of(monitor)).await;
         let readers = Inventory::of(monitor.node()).events.values().flat_map(|it| &it.readers);
@@ -94,7 +95,8 @@ impl Evidence {
     }
 
     pub(super) fn advice(&self, is_for_viewer: bool) -> AdviceList {
-        let (commands, mut advice) = (commands(&self.minute), Vec::new());
+        let commands = commands(&self.minute);
+        let mut advice = Vec::new();
         if commands >= COMMANDS_MIN {
             // A follower also waits in `show` for its disk and for the network, so only the first cause is named.
             advice = self.slow_disks();
@@ -197,7 +199,8 @@ impl Evidence {
     fn hot_stream(&self, is_for_viewer: bool) -> Option<Advice> {
         let HotStreams { items, totals } = &self.hot_streams;
         let hottest = items.iter().find(|it| it.heat.waited_ms > totals.waited_ms / 2.0)?;
-        let (commands, category) = (hottest.heat.commands, hottest.heat.category.as_deref());
+        let commands = hottest.heat.commands;
+        let category = hottest.heat.category.as_deref();
         let ms = mean_above(WAIT_MS_MAX, hottest.heat.waited_ms, commands as f64)?;
         let percent = (hottest.heat.waited_ms / totals.waited_ms * 100.0).round();
         let view = hottest.heat.view.as_ref();
@@ -224,12 +227,13 @@ impl Evidence {
     fn blocking_code(&self) -> Vec<Advice> {
         let profile = self.profile.profile.as_ref().filter(|it| it.age_ms < PROFILE_AGE_MS_MAX);
         let Some(profile) = profile else { return Vec::new() };
-        let (mut found, mut calls) = (BTreeMap::<_, (u64, u64, f64)>::new(), 0.0);
+        let mut found = BTreeMap::<_, (u64, u64, f64)>::new();
+        let mut calls = 0.0;
         // A table folds on a thread of its own.
         for frame in profile.frames.iter().filter(|it| it.kind != "table") {
             let (long, polls, longest) = found.entry((&frame.kind, &frame.name)).or_default();
-            (*long, *polls) =
-                (long.saturating_add(frame.long_polls), polls.saturating_add(frame.polls));
+            *long = long.saturating_add(frame.long_polls);
+            *polls = polls.saturating_add(frame.polls);
             *longest = longest.max(frame.longest_ms.round());
             if matches!(&*frame.kind, "command" | "query") {
                 calls += frame.calls as f64;
@@ -255,9 +259,11 @@ impl Evidence {
     fn growing_lags(&self) -> impl Iterator<Item = Advice> {
         let has_enough = commands(&self.minutes) >= COMMANDS_MIN;
         self.minutes.of(Metric::Lag).filter(move |_| has_enough).filter_map(|line| {
-            let (reader, lags) = (line.subject.as_deref()?, line.values.iter().copied());
+            let reader = line.subject.as_deref()?;
+let lags = line.values.iter().copied();
             let lags: Vec<f32> = lags.collect::<Option<_>>()?;
-            let (from, to) = (*lags.first()?, *lags.get(LAG_MINUTES)?);
+            let from = *lags.first()?;
+let to = *lags.get(LAG_MINUTES)?;
             let grows = lags.is_sorted_by(|one, next| one < next) && to - from >= LAG_GROWTH_MIN;
             grows.then(|| Advice {
                 code: "growing-lag",

@@ -111,7 +111,8 @@ pub(super) fn answer(monitor: &Monitor) {
     monitor.answer(SLOW, |monitor: Monitor, Selection { message, most }| async move {
         let node = monitor.node();
         let [slow, failed] = Performance::of(node).slow_and_failed(message.as_deref(), most);
-        let (name, skipped) = (node.name(), slow.skipped + failed.skipped);
+        let name = node.name();
+        let skipped = slow.skipped + failed.skipped;
         let listed = |list: NotedCommands| -> Vec<_> {
             list.commands.into_iter().map(|noted| Command::of(name.as_str(), noted)).collect()
         };
@@ -135,7 +136,9 @@ impl SlowCommands {
     pub(super) async fn of(monitor: &Monitor, message: Option<String>, most: usize) -> Self {
         let selection = Selection { message, most };
         let (nodes, missing): (Vec<OfNode>, _) = answered(monitor.ask_all(SLOW, &selection).await);
-        let (mut slow, mut failed, mut skipped) = (Vec::new(), Vec::new(), 0u64);
+        let mut slow = Vec::new();
+        let mut failed = Vec::new();
+        let mut skipped = 0u64;
         for node in nodes {
             slow.extend(node.slow);
             failed.extend(node.failed);
@@ -144,7 +147,8 @@ impl SlowCommands {
         newest_first(&mut slow);
         newest_first(&mut failed);
         let own = Performance::of(monitor.node());
-        let (threshold_ms, has_stages) = (millis(own.slow_threshold()), own.has_stages());
+        let threshold_ms = millis(own.slow_threshold());
+        let has_stages = own.has_stages();
         Self { slow, failed, totals: Totals { threshold_ms, has_stages, skipped, missing } }
     }
 

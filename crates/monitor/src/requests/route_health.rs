@@ -79,7 +79,9 @@ impl RouteHealth {
     /// Ends a step. Returns false if the route may be forgotten.
     pub(super) fn advance(&mut self, step: &Step) -> bool {
         let &Step { at_ms, started_ms, ref build, leads: [led, leads] } = step;
-        let (past, done, failed) = (&mut self.past, take(&mut self.done), take(&mut self.failed));
+        let past = &mut self.past;
+        let done = take(&mut self.done);
+        let failed = take(&mut self.failed);
         // During an upgrade, a leader with the former build may run the commands of this node.
         let may_forward = !self.route.starts_with("GET ") && at_ms < started_ms + UPGRADE_MS;
         let excess = failed * ONE_IN - (done + failed);
@@ -91,13 +93,16 @@ impl RouteHealth {
                 past.release = (is_untried && before != build).then(|| build.name_beside(before));
             }
             past.since_ms.get_or_insert(at_ms.saturating_sub(FINE.step_ms).max(started_ms));
-            (past.failed_ms, self.bad_steps, self.done_since) = (at_ms, self.bad_steps + 1, 0.0);
+            past.failed_ms = at_ms;
+            self.bad_steps = self.bad_steps + 1;
+            self.done_since = 0.0;
             past.worked_in.take_if(|_| self.bad_steps >= BAD_STEPS_MIN);
         } else if done > 0.0 && !seems_bad {
             if !may_forward || led || past.worked_in.is_none() {
                 past.worked_in = Some(build.clone());
             }
-            (past.worked_ms, self.done_since) = (at_ms, self.done_since + done);
+            past.worked_ms = at_ms;
+            self.done_since = self.done_since + done;
         }
         let [is_quiet, is_over] = QUIET_MS.map(|ms| at_ms.abs_diff(past.failed_ms) > ms);
         let has_ended = match self.bad_steps {
@@ -106,14 +111,16 @@ impl RouteHealth {
             _ => self.done_since >= if is_over { 1.0 } else { ONE_IN },
         };
         if has_ended {
-            (past.since_ms, self.bad_steps) = (None, 0);
+            past.since_ms = None;
+            self.bad_steps = 0;
         }
         at_ms.abs_diff(past.worked_ms.max(past.failed_ms)) < KEPT_MS
     }
 
     pub(super) fn finding(&self) -> Option<Finding> {
         let code = &self.last.as_ref().filter(|_| self.bad_steps >= BAD_STEPS_MIN)?.code;
-        let (since, release) = (Timestamp::from_millis(self.past.since_ms?), &self.past.release);
+        let since = Timestamp::from_millis(self.past.since_ms?);
+        let release = &self.past.release;
         let start = release.as_ref().map_or(since.to_string(), |it| format!("the release {it}"));
         let message = format!("`{}` fails with `{code}` since {start}", self.route);
         let mut finding = FindingCode::RequestsFailing.finding(message).with("route", &self.route);

@@ -85,8 +85,8 @@ impl NodeSeries {
         let mut series = Vec::from_iter(series.into_iter().map(SeriesLine::new));
         let start_ms = query.start_ms(now_ms);
         let changes = changes.iter().rev().filter(|it| query.has_changes && it.at_ms >= start_ms);
-        let (mut changes, mut left) =
-            (changes.cloned().collect(), QUESTION.bytes_max - FRAME_BYTES);
+        let mut changes = changes.cloned().collect();
+        let mut left = QUESTION.bytes_max - FRAME_BYTES;
         let omitted = fit(&mut changes, &mut left) + fit(&mut series, &mut left);
         let is_truncated = omitted > 0 || store.has_dropped(query, now_ms);
         Self { now_ms, seconds: known(&seconds), series, changes, is_truncated }
@@ -112,9 +112,11 @@ impl ClusterSeries {
                 *all = combine(*all, value.unwrap_or(f32::NAN));
             }
         };
-        let (mut seconds, mut series) = (gaps(), BTreeMap::<Key, Vec<f32>>::new());
+        let mut seconds = gaps();
+        let mut series = BTreeMap::<Key, Vec<f32>>::new();
         let (answers, missing) = answered(answers);
-        let (mut changes, mut truncated) = (Vec::new(), false);
+        let mut changes = Vec::new();
+        let mut truncated = false;
         for answer in answers {
             add(&mut seconds, &answer.seconds, &f32::max);
             for SeriesLine { metric, subject, part, values } in answer.series {

@@ -22,7 +22,8 @@ pub(crate) struct Reading(BTreeMap<Key, f64>);
 impl Reading {
     /// Reads the metrics `text` of `node`.
     pub(crate) fn of(node: &str, text: &str) -> Self {
-        let (mut reading, mut below) = (Self::default(), 0.0);
+        let mut reading = Self::default();
+        let mut below = 0.0;
         for sample in samples(text) {
             let (metric, subject) = match sample.name {
                 "command_duration_seconds_bucket" => (Metric::Latency, sample.label("message")),

@@ -105,13 +105,15 @@ impl Store {
             if let Some(message) = key.subject.as_mut().filter(|_| key.metric.is_of_messages())
                 && !messages.contains(message)
             {
-                match messages.len() < MESSAGES_MAX {
-                    true => drop(messages.insert(message.clone())),
-                    false => OTHER.clone_into(message),
+                if messages.len() < MESSAGES_MAX {
+                    drop(messages.insert(message.clone()))
+                } else {
+                    OTHER.clone_into(message)
                 }
             }
             if self.series.len() < SERIES_MAX || self.series.contains_key(&key) {
-                let (metric, slots) = (key.metric, self.series.entry(key).or_insert_with(empty));
+                let metric = key.metric;
+                let slots = self.series.entry(key).or_insert_with(empty);
                 for slot in newest {
                     slots[slot] = metric.combine(slots[slot], value);
                 }
@@ -154,7 +156,8 @@ impl Store {
 
     /// Moves the head to the step of `at_ms`, and returns its slot. The steps in between become gaps.
     fn advance(&mut self, resolution: Resolution, at_ms: u64) -> usize {
-        let (head, step) = (&mut self.heads[resolution.ring], at_ms / resolution.step_ms);
+        let head = &mut self.heads[resolution.ring];
+        let step = at_ms / resolution.step_ms;
         // After the clock was set back, the series go on without a gap.
         let passed = step.checked_sub(head.step).unwrap_or(1).min(resolution.steps as u64);
         for _ in 0..passed {

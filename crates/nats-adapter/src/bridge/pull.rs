@@ -56,19 +56,21 @@ impl QueueReader {
     ) -> Result<Deliveries, Unavailable> {
         let inbox = Subject::from(connection.client().new_inbox());
         let responses = connection.client().subscribe(inbox.clone()).await;
-        let (responses, losses) =
-            (responses.map_err(Unavailable::new)?, connection.link().losses());
+        let responses = responses.map_err(Unavailable::new)?;
+        let losses = connection.link().losses();
         let info = consumer.cached_info().clone();
         let unreadable = oldest_pending(&info, stored).await.filter(|it| it.breaks_client);
         // A reader that was dropped just now may still be handing its message back.
         let wait = Some(info.config.ack_wait).filter(|it| *it <= ACK_WAIT_MAX).unwrap_or(IDLE);
         let earlier_due =
             (info.num_ack_pending > 0).then(|| Instant::now() + wait + ACK_WAIT_MARGIN);
-        let (responses, held) = (Some(responses), Held::default());
+        let responses = Some(responses);
+        let held = Held::default();
         let reader = Self { connection, consumer, inbox, responses, losses, held, earlier_due };
         let unreadable = unreadable.map(|StoredMessage { sequence, time, message, .. }| {
             // The reply subject of the delivery that the client could not parse.
-            let (stream, name) = (&info.stream_name, &info.name);
+            let stream = &info.stream_name;
+            let name = &info.name;
             let delivery = info.delivered.consumer_sequence;
             let reply = format!("$JS.ACK.{stream}.{name}.1.{sequence}.{delivery}.{time}.0");
             Ok(reader.delivery(message, (sequence, time), reply.into()))
@@ -155,7 +157,8 @@ impl QueueReader {
         // The id includes the time, since a recreated stream repeats its sequence numbers.
         let stream = &self.consumer.cached_info().stream_name;
         message.id.get_or_insert_with(|| format!("{stream}-{sequence}-{time}"));
-        let (connection, held) = (self.connection.clone(), self.held.clone());
+        let connection = self.connection.clone();
+        let held = self.held.clone();
         let acknowledge = Box::pin(async move {
             connection.client().request(reply, ACK).await.map_err(Unavailable::new)?;
             hold(&held, None);
@@ -169,7 +172,8 @@ impl QueueReader {
 impl Drop for QueueReader {
     fn drop(&mut self) {
         let Some(mut responses) = self.responses.take() else { return };
-        let (connection, held) = (self.connection.clone(), hold(&self.held, None));
+        let connection = self.connection.clone();
+        let held = hold(&self.held, None);
         let hand_back = async move {
             responses.drain().await.ok()?;
             let arrived = responses.filter_map(|message| std::future::ready(message.reply));

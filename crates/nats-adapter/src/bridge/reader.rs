@@ -75,8 +75,8 @@ impl StreamReader {
     ) -> Result<Readings, Unavailable> {
         let (connection, context) = servers.connect().await?;
         let stream = context.get_stream(name).await.map_err(Unavailable::new)?;
-        let (config, first) =
-            (&stream.cached_info().config, stream.cached_info().state.first_sequence);
+        let config = &stream.cached_info().config;
+        let first = stream.cached_info().state.first_sequence;
         if config.retention != RetentionPolicy::Limits {
             return Err(Unavailable::new(
                 "it removes messages once they are delivered: read them with `JetStream::consumer`",
@@ -107,7 +107,8 @@ impl StreamReader {
             reader.next = first;
             opening = keeps_all.then_some(Reading::Removed(first));
             if !keeps_all {
-                let (stream, from) = (name, from.offset);
+                let stream = name;
+                let from = from.offset;
                 tracing::warn!(
                     stream,
                     from,
@@ -122,7 +123,8 @@ impl StreamReader {
     /// Fails unless `from` belongs to this stream. Returns its proof if it has none.
     async fn check(&self, from: Bookmark) -> Result<Option<u64>, Unavailable> {
         let info = self.stream.cached_info();
-        let (created, end) = (nanos(info.created), info.state.last_sequence + 1);
+        let created = nanos(info.created);
+        let end = info.state.last_sequence + 1;
         if from.offset <= 1 {
             return Ok(None);
         }
@@ -187,8 +189,8 @@ impl StreamReader {
     async fn begin(&mut self) -> Result<(), Unavailable> {
         match self.stored.first_from(self.next, &self.filter).await {
             Some(stored) if stored.breaks_client => {
-                let (offset, last) =
-                    (stored.sequence, self.stream.cached_info().state.last_sequence);
+                let offset = stored.sequence;
+                let last = self.stream.cached_info().state.last_sequence;
                 let entry =
                     Entry { offset, behind: last.saturating_sub(offset), message: stored.message };
                 return self.accept(vec![Ok((entry, stored.time))]).await;
@@ -222,7 +224,8 @@ impl StreamReader {
                     };
                     self.skip_removed(first.min(offset));
                 }
-                (self.next, self.reported) = (offset + 1, behind);
+                self.next = offset + 1;
+                self.reported = behind;
                 self.last = Bookmark { offset: self.next, proof };
             }
             self.ready.push_back(entry.map(|(entry, time)| Reading::entry(entry, time)));
@@ -292,7 +295,8 @@ impl StreamReader {
 impl Drop for StreamReader {
     fn drop(&mut self) {
         let Some(consumer) = self.consumer.take() else { return };
-        let (connection, stream) = (self.connection.clone(), self.stream.clone());
+        let connection = self.connection.clone();
+        let stream = self.stream.clone();
         let name = consumer.handle.cached_info().name.clone();
         self.connection.thread().spawn(async move {
             let _ = timeout(IDLE, stream.delete_consumer(&name)).await;
@@ -309,7 +313,8 @@ impl Consumer {
         if info.consumer_sequence != self.delivered {
             return Err(lost());
         }
-        let (offset, behind) = (info.stream_sequence, info.pending);
+        let offset = info.stream_sequence;
+        let behind = info.pending;
         Ok((Entry { offset, behind, message: received(message) }, nanos(info.published)))
     }
 }
@@ -333,7 +338,8 @@ fn check_filter(filter: &str, stream: &Config) -> Result<(), Unavailable> {
 
 /// True if some subject matches both patterns.
 fn overlap(one: &str, other: &str) -> bool {
-    let (mut one, mut other) = (one.split('.'), other.split('.'));
+    let mut one = one.split('.');
+    let mut other = other.split('.');
     loop {
         match (one.next(), other.next()) {
             (None, None) | (Some(">"), Some(_)) | (Some(_), Some(">")) => return true,

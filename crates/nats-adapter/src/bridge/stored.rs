@@ -110,7 +110,8 @@ fn parse_headers(block: &[u8]) -> (Vec<(String, String)>, bool) {
             (Some(b' ' | b'\t'), Some((_, value))) => value.extend_from_slice(line),
             _ => {
                 let mut parts = line.splitn(2, |byte| *byte == b':');
-                let (name, value) = (text_of(parts.next().unwrap_or_default()), parts.next());
+                let name = text_of(parts.next().unwrap_or_default());
+                let value = parts.next();
                 is_valid &= value.is_some() && name.parse::<HeaderName>().is_ok();
                 headers.push((name, value.unwrap_or_default().trim_ascii().to_vec()));
             }
@@ -141,6 +142,7 @@ fn message_of(
     if let Some(id) = id {
         message.id = Some(id.to_owned());
     }
-    (message.route, message.body) = (Some(subject.to_owned()), body);
+    message.route = Some(subject.to_owned());
+    message.body = body;
     message
 }

@@ -68,8 +68,8 @@ impl Topic for JetStreamStream {
         bookmark: Bookmark,
     ) -> BoxFuture<'a, Result<bool, Unavailable>> {
         Box::pin(async move {
-            let (previous, (_connection, context)) =
-                (bookmark.offset.saturating_sub(1), self.servers.connect().await?);
+            let previous = bookmark.offset.saturating_sub(1);
+            let (_connection, context) = self.servers.connect().await?;
             Ok(match StoredMessages::new(context, &self.name).at(previous).await {
                 Some(message) => message.time == bookmark.proof,
                 // The user may lack the permission for that request.

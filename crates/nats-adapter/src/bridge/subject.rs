@@ -89,7 +89,8 @@ impl Publisher for SubjectPublisher {
 
 impl SubjectPublisher {
     async fn publish_one(&self, message: &BrokerMessage) -> Result<(), PublishError> {
-        let (subject, prefix) = (subject(&self.prefix, message)?, &self.prefix);
+        let subject = subject(&self.prefix, message)?;
+        let prefix = &self.prefix;
         let request =
             Request::new().headers(headers(message, &subject)?).payload(message.body.clone());
         let request = request.timeout(Some(ACK_TIMEOUT));
@@ -106,10 +107,7 @@ impl SubjectPublisher {
         match serde_json::from_slice(&answer.payload) {
             Ok(Ack { error: None, seq: 1.. }) => Ok(()),
             Ok(Ack { error: Some(ApiError { err_code, description }), .. }) => {
-                Err(match TOO_LARGE.contains(&err_code) {
-                    true => PublishError::Rejected(description),
-                    false => Unavailable::new(format!("{description} (error {err_code})")).into(),
-                })
+                Err(if TOO_LARGE.contains(&err_code) { PublishError::Rejected(description) } else { Unavailable::new(format!("{description} (error {err_code})")).into() })
             }
             _ => Err(Unavailable::new("the response is not a JetStream acknowledgement: check that no other subscriber replies on this subject").into()),
         }

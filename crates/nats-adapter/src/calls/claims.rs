@@ -13,8 +13,10 @@ use crate::connection::link::{Link, RequestError};
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
 pub(super) async fn send(calls: &NatsCalls, claim: Bytes) -> Result<Option<Bytes>, String> {
-    let (connection, application) = (calls.connection().await?, &calls.shared.application);
-    let (link, subject) = (connection.link(), wire::claims(application));
+    let connection = calls.connection().await?;
+    let application = &calls.shared.application;
+    let link = connection.link();
+    let subject = wire::claims(application);
     let mut denials = link.denials();
     // With `allow_responses` the server denies the subject, and would log each further claim.
     if denials.borrow().has_named(&subject) {

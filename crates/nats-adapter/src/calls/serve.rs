@@ -44,8 +44,10 @@ pub(super) async fn start(
     calls: &NatsCalls,
     handler: Arc<dyn CallHandler>,
 ) -> Result<Serving, String> {
-    let (connection, application) = (calls.connection().await?, calls.shared.application.clone());
-    let (link, client) = (connection.link(), connection.client());
+    let connection = calls.connection().await?;
+    let application = calls.shared.application.clone();
+    let link = connection.link();
+    let client = connection.client();
     let subject = wire::subject(&application, "*", ">");
     let requests = link.enqueue(client.queue_subscribe(subject, application.clone()));
     let requests = requests.map_err(|why| calls.unreachable(why))?;
@@ -85,7 +87,8 @@ impl CallServer {
         handler: Arc<dyn CallHandler>,
         mut dropped: oneshot::Receiver<watch::Receiver<()>>,
     ) {
-        let (mut responses, mut permits) = (JoinSet::new(), Permits::default());
+        let mut responses = JoinSet::new();
+        let mut permits = Permits::default();
         let (batches, answers) = BatchServer::new(&self.link, &self.backlog, handler.host());
         responses.spawn(answers);
         let mut watch = pin!(self.backlog.watch(&self.link, &self.application));
@@ -189,10 +192,11 @@ impl CallServer {
 
     fn handle(&self, message: &Message, handler: &dyn CallHandler, responses: &mut JoinSet<()>) {
         let Some((caller, name, reply)) = self.accept(message) else { return };
-        let (headers, body) =
-            (wire::read_headers(message.headers.as_ref()), message.payload.clone());
+        let headers = wire::read_headers(message.headers.as_ref());
+        let body = message.payload.clone();
         let response = handler.handle(caller, CallRequest { name: name.to_owned(), headers, body });
-        let (link, backlog) = (self.link.clone(), self.backlog.clone());
+        let link = self.link.clone();
+        let backlog = self.backlog.clone();
         responses.spawn(async move {
             let response = response.await.unwrap_or_else(wire::stopped);
             backlog.note_answer();

@@ -158,7 +158,8 @@ pub(super) fn in_doubt(code: FaultCode, why: String) -> CallResponse {
 
 /// The problem document of a fault, as a node writes it.
 pub(super) fn problem(fault: &Fault) -> CallResponse {
-    let (code, status) = (fault.code().as_str(), fault.status());
+    let code = fault.code().as_str();
+    let status = fault.status();
     let document = serde_json::json!({
         "type": format!("urn:catga:fault:{code}"),
         "title": code.replace('-', " "),

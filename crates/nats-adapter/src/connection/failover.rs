@@ -44,15 +44,21 @@ impl Outage {
 
 /// Reconnects whenever the server is silent, if there is another one. It ends with the client.
 pub(super) async fn watch_server(link: Link, has_several_urls: bool) -> Option<()> {
-    let (client, counts) = (link.client(), link.client().statistics());
+    let client = link.client();
+    let counts = link.client().statistics();
     // Each drain sends a ping of the protocol, which needs no permission. The client has no other method for that.
     let mut unused = client.subscribe(format!("{}.unused", client.new_inbox())).await.ok()?;
-    let (mut received, mut sent, mut silent, mut silent_max) = (0, 0, 0, SILENT_MAX);
+    let mut received = 0;
+    let mut sent = 0;
+    let mut silent = 0;
+    let mut silent_max = SILENT_MAX;
     loop {
         let sent_before = counts.out_bytes.load(Relaxed);
         sleep(CHECK_INTERVAL).await;
         if counts.in_bytes.load(Relaxed) != received || link.outage().is_some() {
-            (received, sent, silent) = (counts.in_bytes.load(Relaxed), sent_before, 0);
+            received = counts.in_bytes.load(Relaxed);
+            sent = sent_before;
+            silent = 0;
         } else if has_several_urls || client.server_info().connect_urls.len() > 1 {
             silent += 1;
             if silent == 1 {

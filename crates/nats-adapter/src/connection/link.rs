@@ -66,7 +66,8 @@ impl Link {
     /// Connects. Must run on the I/O thread.
     pub(super) async fn open(options: NatsOptions, role: Role) -> Result<Self, StoreError> {
         let state = Arc::new(LinkState { servers: options.to_string(), ..LinkState::default() });
-        let (observer, denied) = (state.clone(), state.denied_subscriptions.subscribe());
+        let observer = state.clone();
+        let denied = state.denied_subscriptions.subscribe();
         let observe = move |event| observer.observe(role.name, event);
         // Boxed, since it is large.
         let client = Box::pin(connect(&options, &role, observe)).await?;
@@ -130,7 +131,8 @@ impl Link {
     /// Waits until the server has handled all that was sent before, which the client's `flush` does not. It sends itself
     /// a response as `responder`. A denial is an answer too.
     pub(crate) async fn echo(&self, responder: &str) -> Result<(), RequestError> {
-        let (mut denials, inbox) = (self.denials(), self.inbox.replace('*', responder));
+        let mut denials = self.denials();
+        let inbox = self.inbox.replace('*', responder);
         let pending = self.state.requests.add(&inbox).ok_or(RequestError::Disconnected)?;
         let subject = pending.reply.clone();
         if let Some(why) = self.outage() {

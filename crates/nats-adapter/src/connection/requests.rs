@@ -46,7 +46,8 @@ impl RequestTable {
             return None;
         }
         table.last += 1;
-        let (number, (sender, response)) = (table.last, oneshot::channel());
+        let number = table.last;
+        let (sender, response) = oneshot::channel();
         let reply = Subject::from(format!("{inbox}.{number}"));
         table.waiting.insert(number, Waiting { reply: reply.clone(), sender });
         Some(PendingRequest { number, reply, response, requests: self.clone() })

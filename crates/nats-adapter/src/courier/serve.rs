@@ -51,7 +51,8 @@ impl RequestServer {
                 format!("the node has reached its limit of {RUNNING_MAX} concurrent requests");
             return fail(&self.client, reply, REFUSED, reason).await;
         };
-        let (client, handler) = (self.client.clone(), self.handler.clone());
+        let client = self.client.clone();
+        let handler = self.handler.clone();
         tokio::spawn(async move {
             let response = handler.handle(request.payload).await;
             match (response.len(), client.max_payload()) {

@@ -34,7 +34,8 @@ const INACTIVE_THRESHOLD: Duration = Duration::from_secs(5);
 /// Reads the records after `after`. The consumer is created when the first one is requested.
 pub(super) fn read(stream: Arc<JournalStream>, pace: ReadPace, after: u64) -> Records {
     let records = try_unfold(None, move |reader: Option<Reader>| {
-        let (stream, pace) = (stream.clone(), pace.clone());
+        let stream = stream.clone();
+        let pace = pace.clone();
         async move {
             let mut reader = match reader {
                 Some(reader) => reader,
@@ -85,7 +86,8 @@ impl Reader {
     }
 
     async fn next(&mut self) -> Result<(u64, Bytes), StoreError> {
-        let (stream, place) = (self.stream.clone(), self.place);
+        let stream = self.stream.clone();
+        let place = self.place;
         tokio::select! {
             biased;
             record = self.receive() => record,
@@ -136,7 +138,8 @@ impl Reader {
         };
         let next = self.place.saturating_add(1);
         if (place, delivered) == (next, self.delivered + 1) {
-            (self.place, self.delivered) = (place, delivered);
+            self.place = place;
+            self.delivered = delivered;
             return Ok((place, message.payload));
         }
         let first = Box::pin(self.stream.info()).await?.ends().first;
@@ -176,7 +179,8 @@ async fn subscribe(
     after: u64,
     within: Duration,
 ) -> Result<(Subscriber, watch::Receiver<()>), ApiError> {
-    let (losses, inbox) = (link.losses(), link.client().new_inbox());
+    let losses = link.losses();
+    let inbox = link.client().new_inbox();
     let messages = link.subscribe(inbox.clone())?;
     let consumer = json!({
         "stream_name": stream.name.stream,
@@ -224,7 +228,8 @@ async fn divergence(stream: &JournalStream, place: u64) -> StoreError {
 }
 
 fn interrupted(stream: &JournalStream, reason: &str) -> StoreError {
-    let (name, servers) = (&stream.name.stream, stream.connection.options());
+    let name = &stream.name.stream;
+    let servers = stream.connection.options();
     StoreError::Unavailable(format!(
         "cannot continue reading the stream {name} in NATS at {servers} ({reason})"
     ))

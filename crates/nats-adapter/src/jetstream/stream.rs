@@ -84,7 +84,8 @@ impl JournalStream {
         struct Names {
             streams: Option<Vec<String>>,
         }
-        let (connection, link) = (&self.connection, self.connection.link());
+        let connection = &self.connection;
+        let link = self.connection.link();
         let operation = format!("STREAM.INFO.{}", self.name.stream);
         match api::request_once::<StreamInfo>(connection, link, &operation, &json!({}), within)
             .await

@@ -94,7 +94,9 @@ async fn outcome(
     sent: Vec<(usize, PendingRequest)>,
     learned_bytes_max: &AtomicUsize,
 ) -> Result<(), WriteError> {
-    let (mut any_stored, mut any_taken, mut refusal) = (false, false, None);
+    let mut any_stored = false;
+    let mut any_taken = false;
+    let mut refusal = None;
     for ((length, pending), place) in sent.into_iter().zip(first..) {
         match stream.acknowledged(place, pending).await {
             Ok(true) => any_stored = true,
@@ -125,7 +127,8 @@ async fn outcome(
 
 impl Tape for JetStreamTape {
     fn write(&self, first: u64, records: Vec<Bytes>) -> BoxFuture<'static, Result<(), WriteError>> {
-        let (stream, sent) = (self.stream.clone(), self.send(first, records));
+        let stream = self.stream.clone();
+        let sent = self.send(first, records);
         let learned = Arc::clone(&self.learned_bytes_max);
         Box::pin(async move { outcome(&stream, first, sent?, &learned).await })
     }

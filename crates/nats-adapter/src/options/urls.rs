@@ -44,9 +44,10 @@ catga_host::format_as!(Display for Endpoint, |it| "{}://{}", it.scheme, it.autho
 /// Parses the URLs of servers.
 pub(crate) fn servers(text: &str) -> Result<Servers, String> {
     let invalid = |reason: &str| {
-        let (shown, hint) = match text.contains('@') {
-            true => (String::new(), ", and percent-encode commas and blanks in a password"),
-            false => (format!(" `{}`", text.trim().escape_debug()), ""),
+        let (shown, hint) = if text.contains('@') {
+            (String::new(), ", and percent-encode commas and blanks in a password")
+        } else {
+            (format!(" `{}`", text.trim().escape_debug()), "")
         };
         format!("the NATS URL{shown} is invalid ({reason}): write it as nats://host:4222{hint}")
     };

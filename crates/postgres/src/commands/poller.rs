@@ -67,11 +67,13 @@ impl Poller {
         tx: &mpsc::Sender<Acknowledgement>,
         rx: &mut mpsc::Receiver<Acknowledgement>,
     ) -> Result<(), Unavailable> {
-        let (mut progress, mut scanned_at) = (Progress::START, Instant::now());
+        let mut progress = Progress::START;
+        let mut scanned_at = Instant::now();
         let mut active_at = Instant::now();
         while !self.rows.is_closed() {
             if scanned_at.elapsed() >= RESCAN_INTERVAL {
-                (progress, scanned_at) = (Progress::START, Instant::now());
+                progress = Progress::START;
+                scanned_at = Instant::now();
             }
             let rows = HELD_ROWS_MAX - self.held.len();
             let bytes = HELD_BYTES_MAX.saturating_sub(self.held.values().sum());

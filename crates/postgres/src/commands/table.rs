@@ -350,7 +350,8 @@ impl Table {
         open_for: Duration,
         cleans_steps: bool,
     ) -> Result<(), Unavailable> {
-        let (Self { inbox, journal, .. }, seconds) = (self, open_for.as_secs());
+        let Self { inbox, journal, .. } = self;
+        let seconds = open_for.as_secs();
         let report = format!(
             "update catga.inboxes set open_since = now() - {seconds} * interval '1 second' where journal = {journal}"
         );

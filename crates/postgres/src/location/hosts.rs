@@ -22,7 +22,9 @@ impl Host {
             let items = given.text(keyword)?.into_iter().flat_map(|list| list.split(','));
             Ok::<_, String>(Vec::from_iter(items.map(str::trim)))
         };
-        let (names, addresses, ports) = (list("host")?, list("hostaddr")?, list("port")?);
+        let names = list("host")?;
+        let addresses = list("hostaddr")?;
+        let ports = list("port")?;
         let count = names.len().max(addresses.len()).max(1);
         if ![names.len(), addresses.len()].iter().all(|length| [0, count].contains(length)) {
             return Err(given.wrong("hostaddr", "must have one address for each host"));
@@ -43,9 +45,10 @@ impl Host {
                     .ok_or_else(|| given.wrong("port", "must be a number from 1 to 65535"))?,
             };
             // Errors show the name, and a string with another syntax may have put a password into it.
-            match host.name.contains(['=', ';']) && !Path::new(&host.name).exists() {
-                true => Err(given.wrong("host", "is not a name: separate options by blanks")),
-                false => Ok(host),
+            if host.name.contains(['=', ';']) && !Path::new(&host.name).exists() {
+                Err(given.wrong("host", "is not a name: separate options by blanks"))
+            } else {
+                Ok(host)
             }
         };
         (0..count).map(host).collect()

@@ -73,7 +73,8 @@ pub(super) fn find(file: &[u8], key: [&str; 4]) -> Option<Vec<u8>> {
 
 /// The first field without its escapes, and what follows its `:`.
 fn field(line: &[u8]) -> (Vec<u8>, Option<&[u8]>) {
-    let (mut field, mut bytes) = (Vec::new(), line.iter());
+    let mut field = Vec::new();
+    let mut bytes = line.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b':' => return (field, Some(bytes.as_slice())),

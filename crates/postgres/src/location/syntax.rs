@@ -74,7 +74,9 @@ fn decode(text: &str) -> Vec<u8> {
 }
 
 fn list(text: &str) -> Result<Pairs, String> {
-    let (mut pairs, mut rest, mut follows_secret) = (Vec::new(), text.trim_ascii_start(), false);
+    let mut pairs = Vec::new();
+    let mut rest = text.trim_ascii_start();
+    let mut follows_secret = false;
     while !rest.is_empty() {
         let name = rest.split_once('=').map(|(name, rest)| (name.trim_ascii_end(), rest));
         let Some((name, after)) = name.filter(|(name, _)| !name.contains(char::is_whitespace))
@@ -91,7 +93,8 @@ fn list(text: &str) -> Result<Pairs, String> {
 /// Reads the value with which `text` begins, and returns it with the rest.
 fn value(text: &str) -> Result<(String, &str), &'static str> {
     let quoted = text.strip_prefix('\'');
-    let (mut value, mut chars) = (String::new(), quoted.unwrap_or(text).chars());
+    let mut value = String::new();
+    let mut chars = quoted.unwrap_or(text).chars();
     loop {
         match (chars.next(), quoted) {
             (None, Some(_)) => return Err("a quote is not closed"),

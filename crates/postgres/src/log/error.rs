@@ -44,7 +44,8 @@ pub(super) fn not_connected(error: &ConnectError, location: &Location) -> StoreE
             "cannot reach PostgreSQL at {location} ({why}): start it, or set Postgres__Connection"
         ))
     };
-    let (why, code) = (error.to_string(), error.code());
+    let why = error.to_string();
+    let code = error.code();
     // PgBouncer has the code 08P01 for all its errors.
     let is_login = matches!(error, ConnectError::Login(_)) || why.contains("authentication failed");
     StoreError::Unusable(match error {

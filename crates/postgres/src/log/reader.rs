@@ -78,10 +78,12 @@ impl TapeReader {
 
     async fn read_page(&mut self) -> Result<(), StoreError> {
         self.announcements.clear();
-        let (select, after) = (self.select.clone(), i64::try_from(self.after).unwrap_or(i64::MAX));
+        let select = self.select.clone();
+        let after = i64::try_from(self.after).unwrap_or(i64::MAX);
         let read = self.connections.run(move |client| {
             Box::pin(async move {
-                let (mut origin, mut page) = (String::new(), VecDeque::new());
+                let mut origin = String::new();
+                let mut page = VecDeque::new();
                 for row in client.query_typed(&select, &[(&after, Type::INT8)]).await? {
                     origin = row.try_get(0)?;
                     if let Some(place) = row.try_get::<_, Option<i64>>(1)? {
@@ -93,7 +95,8 @@ impl TapeReader {
         });
         let (origin, page) = read.await?;
         if *self.origin.get_or_insert_with(|| origin.clone()) != origin {
-            let (table, location) = (&self.table, &self.connections.server.location);
+            let table = &self.table;
+            let location = &self.connections.server.location;
             return Err(StoreError::Unavailable(format!(
                 "PostgreSQL at {location} has restarted, or the table {table} was replaced"
             )));
@@ -115,7 +118,8 @@ impl RecordReader for TapeReader {
                     return Ok((place, bytes));
                 }
                 Some((place, _)) => {
-                    let (table, location) = (&self.table, &self.connections.server.location);
+                    let table = &self.table;
+                    let location = &self.connections.server.location;
                     return Err(StoreError::Missing(format!(
                         "the table {table} at {location} has no place {}: the next one is {place}",
                         self.after + 1

@@ -82,7 +82,8 @@ impl Registry {
     /// When the server cannot be reached, or does not permit it.
     pub async fn prepare(&self, candidate: String) -> Result<String, StoreError> {
         let names = &self.connections.names;
-        let (processes, secret) = (names.qualified(PROCESSES), names.qualified(SECRET));
+        let processes = names.qualified(PROCESSES);
+        let secret = names.qualified(SECRET);
         let create = format!(
             "create table {processes} (name text, life bigint, endpoint text not null, renewals bigint not null,
                  expires_at timestamptz not null, primary key (name, life))"
@@ -113,7 +114,8 @@ impl Registry {
         endpoint: &str,
         lifetime: Duration,
     ) -> Result<(), StoreError> {
-        let (table, max) = (self.connections.names.qualified(PROCESSES), Self::PROCESSES_MAX);
+        let table = self.connections.names.qualified(PROCESSES);
+        let max = Self::PROCESSES_MAX;
         let mark = origin::mark(&table);
         // `skip locked`: otherwise two processes that have both expired would wait for each other.
         let sql = format!(
@@ -128,11 +130,14 @@ impl Registry {
              set renewals = excluded.renewals | ((stored.renewals + 1) & {COUNT_MASK}),
                  expires_at = excluded.expires_at"
         );
-        let (name, instance) = (address.name.to_string(), address.life.0 as i64);
-        let (endpoint, seconds) = (endpoint.to_owned(), lifetime.as_secs_f64());
+        let name = address.name.to_string();
+        let instance = address.life.0 as i64;
+        let endpoint = endpoint.to_owned();
+        let seconds = lifetime.as_secs_f64();
         let registered = self.connections.run(move |client| {
             Box::pin(async move {
-                let (name, instance) = ((&name as _, Type::TEXT), (&instance as _, Type::INT8));
+                let name = (&name as _, Type::TEXT);
+                let instance = (&instance as _, Type::INT8);
                 let params =
                     [name, instance, (&endpoint as _, Type::TEXT), (&seconds as _, Type::FLOAT8)];
                 client.execute_typed(&sql, &params).await
@@ -154,7 +159,8 @@ impl Registry {
     pub async fn remove(&self, address: &Address) -> Result<(), StoreError> {
         let table = self.connections.names.qualified(PROCESSES);
         let sql = format!("delete from {table} where name = $1 and life = $2 and {NOT_DURABLE}");
-        let (name, instance) = (address.name.to_string(), address.life.0 as i64);
+        let name = address.name.to_string();
+        let instance = address.life.0 as i64;
         let removed = self.connections.run(move |client| {
             Box::pin(async move {
                 client.execute_typed(&sql, &[(&name, Type::TEXT), (&instance, Type::INT8)]).await

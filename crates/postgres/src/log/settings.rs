@@ -36,7 +36,8 @@ impl Settings {
         connections: &Arc<Connections>,
         table: &str,
     ) -> Result<Option<Self>, StoreError> {
-        let (schema, table) = (connections.names.schema.clone(), table.to_owned());
+        let schema = connections.names.schema.clone();
+        let table = table.to_owned();
         // It has a row if the table exists.
         let select = format!(
             "select relpersistence = 'p', current_setting('fsync')::bool, current_setting('full_page_writes')::bool, {}
@@ -70,7 +71,8 @@ impl Settings {
         connections: &Connections,
         table: &str,
     ) -> Result<Guarantees, StoreError> {
-        let (server, table) = (&connections.server.location, connections.names.qualified(table));
+        let server = &connections.server.location;
+        let table = connections.names.qualified(table);
         if !self.is_logged {
             return Err(StoreError::Unusable(format!(
                 "the table {table} at {server} is unlogged, so that a crash deletes the journal: run `alter table \

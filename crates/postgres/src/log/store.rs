@@ -95,7 +95,8 @@ impl Store for PostgresStore {
             );
             let swap = self.connections.run(move |client| {
                 Box::pin(async move {
-                    let (revision, value) = (revision as i64, &*value);
+                    let revision = revision as i64;
+                    let value = &*value;
                     client
                         .execute_typed(&sql, &[(&revision, Type::INT8), (&value, Type::BYTEA)])
                         .await
@@ -108,7 +109,8 @@ impl Store for PostgresStore {
     fn create(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
         Box::pin(async move {
             self.prepare().await?;
-            let (names, name) = (&self.connections.names, Names::tape(incarnation));
+            let names = &self.connections.names;
+            let name = Names::tape(incarnation);
             let table = names.qualified(&name);
             // `external`: compressing a large record would delay its commit.
             let create = format!(

@@ -60,11 +60,12 @@ impl Tape for PostgresTape {
         if let Err(error) = check_record_sizes(&records, RECORD_BYTES_MAX) {
             return Box::pin(std::future::ready(Err(error)));
         }
-        let (insert, count) = (self.insert.clone(), records.len() as i64);
+        let insert = self.insert.clone();
+        let count = records.len() as i64;
         let inserted = self.connections.run(move |client| {
             Box::pin(async move {
-                let (first, records) =
-                    (first as i64, Vec::from_iter(records.iter().map(|it| &**it)));
+                let first = first as i64;
+                let records = Vec::from_iter(records.iter().map(|it| &**it));
                 let inserted = client
                     .query_typed_one(
                         &insert,
@@ -77,7 +78,8 @@ impl Tape for PostgresTape {
                 }
             })
         });
-        let (connections, table) = (self.connections.clone(), self.table.clone());
+        let connections = self.connections.clone();
+        let table = self.table.clone();
         let announced = self.announced.clone();
         Box::pin(async move {
             match inserted.await? {

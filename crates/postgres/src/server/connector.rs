@@ -100,9 +100,10 @@ impl Connector {
             return socket.connect_unix(host).await.map(Channel::plain);
         };
         let socket = socket.connect_tcp((address, host.port).into()).await?;
-        match with_tls {
-            true => Box::pin(self.tls.begin(socket, (&host.name, address), tls)).await,
-            false => Ok(Channel::plain(socket)),
+        if with_tls {
+            Box::pin(self.tls.begin(socket, (&host.name, address), tls)).await
+        } else {
+            Ok(Channel::plain(socket))
         }
     }
 
@@ -117,7 +118,8 @@ impl Connector {
         config.ssl_mode(SslMode::Require).ssl_negotiation(SslNegotiation::Direct);
         let password = location.passwords.of(&location.hosts[target.0]);
         let missing = password.map(|password| config.password(password)).err();
-        let (is_encrypted, facts) = (channel.is_encrypted, Arc::<Facts>::default());
+        let is_encrypted = channel.is_encrypted;
+        let facts = Arc::<Facts>::default();
         let wire = Wire::new(channel, Login::new(location.methods.clone(), missing), facts.clone());
         let (client, mut connection) = Box::pin(config.connect_raw(wire, Established)).await?;
         let end = Arc::new(OnceLock::new());

@@ -48,7 +48,8 @@ impl Hosts {
             Ok::<_, ConnectError>((session, target, primary))
         };
         let before = self.last_primary.lock().clone().filter(|_| needs_primary);
-        let (mut errors, mut failed) = (Vec::new(), None);
+        let mut errors = Vec::new();
+        let mut failed = None;
         if let Some((target, before)) = &before {
             match identified(*target).await {
                 Ok((session, _, primary)) if primary.is(before) => return Ok(session),

@@ -28,7 +28,8 @@ impl Primary {
         session: &Session,
         name: String,
     ) -> Result<Self, tokio_postgres::Error> {
-        let (started, timeline) = (value(session, STARTED).await?, value(session, TIMELINE).await?);
+        let started = value(session, STARTED).await?;
+        let timeline = value(session, TIMELINE).await?;
         let timeline = timeline.and_then(|hex| u32::from_str_radix(&hex, 16).ok());
         Ok(Self { name, started, timeline })
     }

@@ -48,7 +48,8 @@ impl SocketSettings {
         let time = |keyword, unit: Duration, default| {
             Ok::<_, String>(positive(keyword)?.map_or(default, |count| unit * count))
         };
-        let (second, milli) = (Duration::from_secs(1), Duration::from_millis(1));
+        let second = Duration::from_secs(1);
+        let milli = Duration::from_millis(1);
         let keepalive = TcpKeepalive::new()
             .with_time(time("keepalives_idle", second, KEEPALIVE_IDLE)?)
             .with_interval(time("keepalives_interval", second, KEEPALIVE_INTERVAL)?)
@@ -88,7 +89,8 @@ impl SocketSettings {
         let path = format!("{directory}/.s.PGSQL.{}", host.port);
         let stream = tokio::net::UnixStream::connect(path).await?;
         if let Some(peer) = &self.peer {
-            let (id, users) = (stream.peer_cred()?.uid(), std::fs::read_to_string("/etc/passwd")?);
+            let id = stream.peer_cred()?.uid();
+            let users = std::fs::read_to_string("/etc/passwd")?;
             let of_peer = users.lines().find_map(|line| line.strip_prefix(peer)?.strip_prefix(':'));
             if of_peer.and_then(|fields| fields.split(':').nth(1)) != Some(&id.to_string()) {
                 return Err(ConnectError::Login(format!(

@@ -39,8 +39,10 @@ impl Block {
         statements: &[Statement],
         prepared: &[tokio_postgres::Statement],
     ) -> Option<Self> {
-        let (mut kinds, mut values) = (Vec::new(), Vec::new());
-        let (kinds_max, mut buffer) = (statements.len() / REPETITIONS_MIN, BytesMut::new());
+        let mut kinds = Vec::new();
+        let mut values = Vec::new();
+        let kinds_max = statements.len() / REPETITIONS_MIN;
+        let mut buffer = BytesMut::new();
         for (statement, prepared) in statements.iter().zip(prepared) {
             let known = kinds.iter().position(|(sql, _)| *sql == statement.sql);
             let fits =
@@ -68,7 +70,8 @@ impl Block {
     /// When the transaction cannot continue, is cancelled, or single statements would wait for the same.
     pub(super) async fn run(&self, client: &Client, timeout: Duration) -> Result<bool, Error> {
         let began = Instant::now();
-        let (params, code) = ([(&self.values as _, Type::TEXT_ARRAY)], self.code());
+        let params = [(&self.values as _, Type::TEXT_ARRAY)];
+        let code = self.code();
         let saved = SentRequest::new(client.batch_execute("savepoint catga_block")).await;
         let set = SentRequest::new(client.query_typed(SET_VALUES, &params)).await;
         let ran = SentRequest::new(client.batch_execute(&code)).await;
@@ -90,7 +93,8 @@ impl Block {
     /// PL/pgSQL finds `$1` as the variable of that name (`plpgsql_param_ref` in `pl_comp.c`), so the texts stay as they
     /// are. A `cstring` has no casts, so assigning it calls the input function of the type, as a parameter does.
     fn code(&self) -> String {
-        let (values, at) = ("\"catga values\"", "\"catga at\"");
+        let values = "\"catga values\"";
+        let at = "\"catga at\"";
         let mut code = format!(
             "do {QUOTE} #variable_conflict use_column
             declare {values} text[] := current_setting('catga.values'); {at} int := 1;
@@ -104,7 +108,8 @@ impl Block {
                 let _ = write!(code, r#" "${number}" "{schema}"."{name}" := {value};"#);
             }
             // The text may end with a comment.
-            let (sql, step) = (sql.trim_end().trim_end_matches(';'), prepared.params().len() + 1);
+            let sql = sql.trim_end().trim_end_matches(';');
+            let step = prepared.params().len() + 1;
             let _ = write!(code, " begin\n{sql}\n; end; {at} := {at} + {step};");
         }
         code + " end case; end loop; end " + QUOTE + "; release savepoint catga_block"

@@ -85,7 +85,8 @@ async fn read_rows(
         let reason = format!("it has {} values: `$1` is the first one", query.params.len());
         return Ok(Err(TableError::Statement { index: 0, reason }));
     }
-    let (client, params) = (&session.client, Param::all(&query.params));
+    let client = &session.client;
+    let params = Param::all(&query.params);
     let rows = match session.is_pooled {
         // It is parsed again, and no error would tell that its columns have changed. So they are described again.
         true => Either::Left(

@@ -89,8 +89,11 @@ impl Readers {
             let check_client = if reader.can_check_client { CHECK_CLIENT } else { "" };
             reader.begin = format!("{BEGIN}{check_client}; {}", scope.to_read);
         }
-        let (readers, reader) = (self.clone(), Some(reader));
-        let (needs_rollback, is_finished, is_reusable) = (false, false, true);
+        let readers = self.clone();
+        let reader = Some(reader);
+        let needs_rollback = false;
+        let is_finished = false;
+        let is_reusable = true;
         Ok(Lease { readers, reader, permit, is_reused, needs_rollback, is_finished, is_reusable })
     }
 
@@ -141,7 +144,8 @@ impl Drop for Lease {
         if reader.session.client.is_closed() {
             return;
         }
-        let (readers, permit) = (self.readers.clone(), self.permit.take());
+        let readers = self.readers.clone();
+        let permit = self.permit.take();
         let end = if self.needs_rollback { "rollback" } else { "" };
         let is_reusable = self.is_reusable;
         self.readers.server.thread.spawn(async move {

@@ -56,7 +56,8 @@ impl PostgresTableStore {
         readers: Arc<Readers>,
         place: &TablePlace,
     ) -> Result<Arc<Self>, TableError> {
-        let (scope, current) = (Scope::new(schema_name(place)), CurrentSchema::new(place));
+        let scope = Scope::new(schema_name(place));
+        let current = CurrentSchema::new(place);
         let (writer, seen, outside) = Default::default();
         let statement_timeout = place.statement_timeout;
         let begin_sql = writer::begin_sql(&scope, statement_timeout);
@@ -194,13 +195,14 @@ impl PostgresTableStore {
                 let has_timed_out = error.code() == Some(&SqlState::QUERY_CANCELED)
                     && began.elapsed() >= self.statement_timeout
                     && answered.elapsed() >= self.statement_timeout / 2;
-                let convert = |session: &_| match has_timed_out {
-                    true => {
+                let convert = |session: &_| {
+                    if has_timed_out {
                         let reason =
                             "the statement timed out (`limits.attempt_timeout`)".to_owned();
                         TableError::Statement { index, reason }
+                    } else {
+                        statement_error(session, &error, index, self.location())
                     }
-                    false => statement_error(session, &error, index, self.location()),
                 };
                 Err(self.fail(&mut writer, &error, convert).await)
             }

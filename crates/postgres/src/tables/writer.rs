@@ -49,7 +49,8 @@ pub(crate) async fn begin(
     let move_position = session.prepare(&scope.move_position).await?;
     let client = &session.client;
     let begin = SentRequest::new(client.batch_execute(sql)).await;
-    let (from, to) = (from.0 as i64, to.0 as i64);
+    let from = from.0 as i64;
+    let to = to.0 as i64;
     let params: [&(dyn ToSql + Sync); 2] = [&from, &to];
     let moved = SentRequest::new(client.execute(&move_position, &params)).await;
     begin.answer().await?;
@@ -67,7 +68,8 @@ pub(crate) async fn commit(
     notes: &[(&str, Vec<u8>)],
 ) -> Result<Result<(), Error>, Error> {
     let write = &session.prepare(WRITE_NOTE).await?;
-    let (client, mut sent) = (&session.client, Vec::new());
+    let client = &session.client;
+    let mut sent = Vec::new();
     for (name, value) in notes {
         sent.push(
             SentRequest::new(async move { client.execute(write, &[name, value]).await }).await,

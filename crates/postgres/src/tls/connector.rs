@@ -48,9 +48,12 @@ impl Tls {
             settings.identity.as_ref().map(|(certificate, key)| (&**certificate, &**key));
         let client = TlsClient::new().ca(settings.roots.as_deref()).identity(identity);
         let client = client.verify(settings.verify()).legacy_certificates().renewed();
-        let mut config = client.load().map_err(|why| match settings.has_key_password {
-            true => format!("{why}; `sslpassword` is not supported: decrypt the key"),
-            false => why,
+        let mut config = client.load().map_err(|why| {
+            if settings.has_key_password {
+                format!("{why}; `sslpassword` is not supported: decrypt the key")
+            } else {
+                why
+            }
         })?;
         config.alpn_protocols = vec![PROTOCOL.to_vec()];
         config.enable_sni = !settings.omits_name;

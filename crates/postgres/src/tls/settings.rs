@@ -69,9 +69,10 @@ impl TlsSettings {
             );
         }
         let revocations_dir = given.path("sslcrldir")?;
-        let revocations = match revocations_dir.is_some() || is_system {
-            true => given.path("sslcrl")?,
-            false => file(given, "sslcrl", "root.crl")?,
+        let revocations = if revocations_dir.is_some() || is_system {
+            given.path("sslcrl")?
+        } else {
+            file(given, "sslcrl", "root.crl")?
         };
         Ok(Self {
             mode,

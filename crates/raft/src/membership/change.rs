@@ -83,9 +83,10 @@ impl MembershipChanger {
             Ok(Err(why)) => format!("{change} was not completed: {why}"),
             Err(_) => format!("{change} was not completed within {timeout:?}: {}", progress.why),
         };
-        let code = match progress.may_be_done {
-            true => FaultCode::DeadlineInDoubt,
-            false => FaultCode::LogUnavailable,
+        let code = if progress.may_be_done {
+            FaultCode::DeadlineInDoubt
+        } else {
+            FaultCode::LogUnavailable
         };
         Err(MembershipError::Unfinished(Fault::new(code, message)))
     }

@@ -169,12 +169,14 @@ impl Member {
         if has_log && self.bootstrap.initial().is_none() {
             // The node ran without peers so far. It becomes a cluster of one, which other nodes can join.
             let incarnation = dir.identity().incarnation;
-            let (cluster, own) = (&options.cluster, &options.address);
+            let cluster = &options.cluster;
+            let own = &options.address;
             let version = options.data.replica.engine_version_max;
             let initial = InitialMembership::single(cluster, incarnation, &self.me, own, version);
             self.bootstrap.adopt(&initial).await?;
         }
-        let (own, wait_max) = (&options.address, options.start_timeout);
+        let own = &options.address;
+        let wait_max = options.start_timeout;
         let initial = agree_on_membership(
             &**host,
             &self.transport,
@@ -190,13 +192,17 @@ impl Member {
         raft.heartbeat_interval = options.heartbeat_interval;
         raft.is_always_bulk = options.is_always_bulk;
         let replica = {
-            let (host, dir, data) = (Arc::clone(host), dir.clone(), options.data.clone());
-            let (cluster, transport) = (initial.cluster.clone(), self.transport.clone());
+            let host = Arc::clone(host);
+            let dir = dir.clone();
+            let data = options.data.clone();
+            let cluster = initial.cluster.clone();
+            let transport = self.transport.clone();
             let incarnation = initial.incarnation;
             let others = self.known_addresses(&initial).into_iter().filter(|it| it != own);
             let others: Vec<_> = others.map(|address| Recipient { address, id: None }).collect();
             let open = async move {
-                let (own_host, peers) = (Arc::clone(&host), Arc::new(transport.clone()));
+                let own_host = Arc::clone(&host);
+                let peers = Arc::new(transport.clone());
                 let fetcher = SegmentFetcher::new(peers.clone(), &raft);
                 fetcher.fill_gaps(&*host, (dir.files(), &dir.journal()), &others).await;
                 let cluster = Some((&*cluster, transport));
@@ -256,9 +262,11 @@ impl Member {
             disk_space: log.disk_space(),
         };
         let changer = MembershipChanger::of(log);
-        let (log_handler, join) = (log.serve.clone(), join_handler.clone());
+        let log_handler = log.serve.clone();
+        let join = join_handler.clone();
         self.router.set_log(LogHandlers { log: log_handler, join, changer: changer.clone() });
-        let (first, known) = (self.bootstrap.clone(), join_handler.clone());
+        let first = self.bootstrap.clone();
+        let known = join_handler.clone();
         self.transport.proofs().set_membership(Arc::new(move |peer| {
             match known.membership_log_id() {
                 Some(_) => known.is_member(peer),
@@ -272,20 +280,21 @@ impl Member {
         let others = self.known_addresses(initial);
         // A node with a log knows the other members from it.
         let linked = if has_log { BTreeSet::new() } else { configured };
-        let (host, transport) = (Arc::clone(&self.host), self.transport.clone());
+        let host = Arc::clone(&self.host);
+        let transport = self.transport.clone();
         let own = (me.clone(), options.address.clone());
         let is_initial = initial.contains(me);
         let mut join_client =
             JoinClient::new(host, transport, own, others, linked, join_handler, is_initial);
         // A first member is a voter and need not wait for a leader.
-        let joined = match is_initial {
-            true => Ok(()),
-            false => {
-                let joining = pin!(self.join_others(&mut join_client, has_log));
-                select(joining, pin!(self.until_failure(replica))).await.factor_first().0
-            }
+        let joined = if is_initial {
+            Ok(())
+        } else {
+            let joining = pin!(self.join_others(&mut join_client, has_log));
+            select(joining, pin!(self.until_failure(replica))).await.factor_first().0
         };
-        let (raft, rejected) = (log.raft().clone(), log.rejected.clone());
+        let raft = log.raft().clone();
+        let rejected = log.rejected.clone();
         let monitor = MembershipMonitor {
             raft,
             join_client,

@@ -92,9 +92,10 @@ impl RaftLog {
             .into_iter()
             .filter(|member| member.has_vote && member.state == MemberState::Unreachable);
         let unreachable: Vec<_> = unreachable.map(|member| member.name.to_string()).collect();
-        let which = match unreachable.is_empty() {
-            true => String::new(),
-            false => format!("; this node cannot reach {}", unreachable.join(", ")),
+        let which = if unreachable.is_empty() {
+            String::new()
+        } else {
+            format!("; this node cannot reach {}", unreachable.join(", "))
         };
         format!(
             "there is no quorum: commands are rejected until a majority of the voters confirms a \

@@ -128,7 +128,8 @@ impl Election {
 
     fn saving(&self, vote: &Vote) {
         let now = Now::now();
-        let (vote, until) = (*vote, now + SYNC_WAIT_MAX);
+        let vote = *vote;
+        let until = now + SYNC_WAIT_MAX;
         let campaign = Campaign { vote, until, unanswered: None, is_rejected: false };
         let campaign = (vote.leader_id.node_id == self.0.me).then_some(campaign);
         *self.0.state.lock() = State { campaign, active_at: Some(now) };
@@ -137,7 +138,8 @@ impl Election {
     }
 
     fn saved(&self, vote: &Vote) {
-        let (now, mut state) = (Now::now(), self.0.state.lock());
+        let now = Now::now();
+        let mut state = self.0.state.lock();
         state.active_at = Some(now);
         match &mut state.campaign {
             Some(campaign) if !vote.committed => campaign.until = now + SYNC_WAIT_MAX,
@@ -156,7 +158,8 @@ pub(crate) struct VoteRequestGuard {
 impl VoteRequestGuard {
     /// True if the answer is still worth waiting for.
     pub(crate) fn keeps_waiting(&self) -> bool {
-        let (now, mut state) = (Now::now(), self.election.0.state.lock());
+        let now = Now::now();
+        let mut state = self.election.0.state.lock();
         let campaign = state.campaign_of(&self.vote);
         let waits = campaign.is_some_and(|it| !it.vote.committed && now < it.until);
         if waits {

@@ -103,9 +103,12 @@ impl RaftLog {
         let (thread, end) = oneshot::channel::<()>();
         let links = peers.thread();
         let run = {
-            let (tasks, seed) = (tasks.clone(), options.seed);
-            let (peers, options) = (Arc::clone(&peers), options.clone());
-            let (snapshot_transfer, repair) = (Arc::clone(&snapshot_transfer), repair.clone());
+            let tasks = tasks.clone();
+            let seed = options.seed;
+            let peers = Arc::clone(&peers);
+            let options = options.clone();
+            let snapshot_transfer = Arc::clone(&snapshot_transfer);
+            let repair = repair.clone();
             let storage = Arc::clone(&context);
             async move {
                 // Aborts all tasks of the node however the thread ends.

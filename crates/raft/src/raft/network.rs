@@ -290,7 +290,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             // A pre-vote that is not granted, with a vote that changes nothing.
             return Ok(VoteResponse::new(Vote::new(0, self.network.me), None, false));
         }
-        let (pieces, within) = (vec![wire::encode_pre_vote(&request)], option.hard_ttl());
+        let pieces = vec![wire::encode_pre_vote(&request)];
+        let within = option.hard_ttl();
         self.call(RPCTypes::Vote, Topic::Raft, pieces, within, wire::decode_vote_response).await
     }
 
@@ -301,7 +302,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (peers, within) = (Arc::clone(&self.network.peers), option.hard_ttl());
+        let peers = Arc::clone(&self.network.peers);
+        let within = option.hard_ttl();
         let bounds = self.network.storage.term_bounds();
         let transfer = &self.network.snapshot_transfer;
         let send = transfer.send(peers, self.to.clone(), vote, snapshot, bounds, within);
@@ -323,7 +325,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         // The successor needs all entries.
         self.network.waiting_peers.add_all();
-        let (pieces, within) = (vec![wire::encode_transfer(&request)], option.hard_ttl());
+        let pieces = vec![wire::encode_transfer(&request)];
+        let within = option.hard_ttl();
         let read = wire::decode_transfer_response;
         self.call(RPCTypes::TransferLeader, Topic::Raft, pieces, within, read).await
     }

@@ -65,7 +65,8 @@ impl QuorumMonitor {
     ) -> Self {
         let (sender, is_lost) = FifoWatch::channel(false);
         let grace = (election_timeout * GRACE_IN_TIMEOUTS).max(GRACE_MIN);
-        let (overdue, progress) = (Arc::default(), raft.data_metrics());
+        let overdue = Arc::default();
+        let progress = raft.data_metrics();
         drop(Rt::spawn(run_checks(raft, reads, election, grace, sender, Arc::clone(&overdue))));
         Self { is_lost, overdue, progress }
     }
@@ -115,7 +116,8 @@ async fn run_checks(
 ) {
     let every = grace / CHECKS;
     let mut leaders = server_changes(&raft);
-    let (started, mut checks) = (Now::now(), QuorumChecks::default());
+    let started = Now::now();
+    let mut checks = QuorumChecks::default();
     let publish = |is_lost: bool| {
         if !sender.send_if_modified(|sent| std::mem::replace(sent, is_lost) != is_lost) {
             return;
@@ -129,7 +131,8 @@ async fn run_checks(
             tracing::info!("a quorum confirms the leader again");
         }
     };
-    let (mut elected, mut commits) = (None, RecentCommits::default());
+    let mut elected = None;
+    let mut commits = RecentCommits::default();
     loop {
         let election = {
             let metrics = leaders.borrow_and_update();

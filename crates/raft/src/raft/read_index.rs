@@ -56,7 +56,8 @@ impl ReadIndexer {
         election: Election,
     ) -> Self {
         let (waiting, queue) = mpsc::channel(options.pending_max.max(1));
-        let (lease, answer_timeout) = (options.lease(), options.answer_timeout);
+        let lease = options.lease();
+        let answer_timeout = options.answer_timeout;
         let reads =
             Self { raft, lease, answer_timeout, waiting, arrivals: Arc::default(), storage };
         drop(Rt::spawn(Rounds { reads: reads.clone(), peers, election }.run(queue)));

@@ -84,9 +84,10 @@ pub(crate) fn vote_record(vote: &Vote) -> VoteRecord {
 }
 
 pub(crate) fn vote(record: &VoteRecord) -> Vote {
-    match record.committed {
-        true => Vote::new_committed(record.term, record.node),
-        false => Vote::new(record.term, record.node),
+    if record.committed {
+        Vote::new_committed(record.term, record.node)
+    } else {
+        Vote::new(record.term, record.node)
     }
 }
 

@@ -82,7 +82,8 @@ impl Serve for RaftRequestHandler {
         topic: Topic,
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
-        let (context, from) = (Arc::clone(&self.0), from.id);
+        let context = Arc::clone(&self.0);
+        let from = from.id;
         let serving = Box::pin(async move {
             let kind = MessageKind::of(&request)?;
             match (topic, kind) {
@@ -110,9 +111,10 @@ impl Serve for RaftRequestHandler {
                 (topic, kind) => Err(format!("{kind} does not belong to the topic {topic:?}")),
             }
         });
-        match topic == Topic::Append && !Failpoint::AppendOvertakes.is_active() {
-            true => begin(serving),
-            false => serving,
+        if topic == Topic::Append && !Failpoint::AppendOvertakes.is_active() {
+            begin(serving)
+        } else {
+            serving
         }
     }
 }

@@ -44,7 +44,8 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
     let me = options.id;
     // Longer than the interval at which a follower with a full disk rejects appends.
     let full_peers = PeersWithoutSpace::new((2 * options.election_timeout).max(FULL_PEER_TTL_MIN));
-    let (own_log, election) = (OwnLog::default(), Election::new(me));
+    let own_log = OwnLog::default();
+    let election = Election::new(me);
     let waiting_peers = WaitingPeers::default();
     let network = PeerNetwork {
         me,
@@ -79,7 +80,8 @@ pub(crate) async fn start<S: RaftLogStorage<TypeConfig>>(
         options.election_timeout,
     );
     let (leader_reports, reports) = mpsc::channel(early_election::REPORTS_MAX);
-    let (watched, timeout) = (raft.clone(), options.election_timeout);
+    let watched = raft.clone();
+    let timeout = options.election_timeout;
     drop(Rt::spawn(early_election::watch(watched, me, Arc::clone(&peers), reports, timeout)));
     if let Some(repair) = &repair {
         repair.start(&raft, Arc::clone(&peers));

@@ -110,7 +110,8 @@ impl Committer {
         if stored.snapshot.upto > self.applier.applied() {
             self.applier.install(stored.snapshot).await?;
         }
-        (self.last, self.membership) = (stored.meta.last_log_id, stored.meta.last_membership);
+        self.last = stored.meta.last_log_id;
+        self.membership = stored.meta.last_membership;
         Ok(())
     }
 
@@ -120,7 +121,8 @@ impl Committer {
         let end = self.store.log.last().next_index();
         while self.last.next_index() < end {
             let entries = self.store.log.limited_get_log_entries(self.last.next_index(), end).await;
-            let (held, mut delivered) = (self.applier.applied(), Vec::new());
+            let held = self.applier.applied();
+            let mut delivered = Vec::new();
             for EntryOf::<TypeConfig> { log_id, payload } in entries.map_err(stopped)? {
                 let index = log_index(&log_id);
                 match payload {
@@ -184,10 +186,13 @@ impl Committer {
     /// Serves the queue until it is stopped, has no senders, or a request has failed. Unanswered
     /// appends are then in doubt.
     pub(super) async fn run(mut self, mut queue: mpsc::Receiver<CommitterRequest>) {
-        let (mut requests, mut delivered, mut answers) = (Vec::new(), Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut delivered = Vec::new();
+        let mut answers = Vec::new();
         let mut stops = Vec::new();
         while queue.recv_many(&mut requests, REQUESTS_MAX).await > 0 {
-            let (mut entries, mut freezes) = (Vec::new(), Vec::new());
+            let mut entries = Vec::new();
+            let mut freezes = Vec::new();
             for request in requests.drain(..) {
                 match request {
                     CommitterRequest::Append(entry, answer) => {

@@ -80,7 +80,8 @@ impl ChunkedTransfer {
         term_bounds: Vec<LogId>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Vote, SnapshotSendError>> {
-        let (host, pieces) = (Arc::clone(&self.host), self.pieces.clone());
+        let host = Arc::clone(&self.host);
+        let pieces = self.pieces.clone();
         let chunk_bytes = self.chunk_bytes;
         Box::pin(async move {
             let Snapshot { meta, snapshot } = snapshot;
@@ -90,7 +91,8 @@ impl ChunkedTransfer {
             let offer = wire::encode_snapshot_offer(&offer);
             let chunk_at = |at| SnapshotChunk { vote, of, at, checksum: 0, bytes: Bytes::new() };
             let mut request = offer.clone();
-            let (mut last, mut repeats) = (None, 0);
+            let mut last = None;
+            let mut repeats = 0;
             // The end of the last chunk that was sent.
             let mut sent = PieceOffset::default();
             loop {
@@ -155,7 +157,8 @@ impl ChunkedTransfer {
             let request = ReceiveRequest { from, message, answer };
             Ok(self.forward(request, raft)?.then_some(answered).ok_or(SnapshotChunkResponse::Busy))
         });
-        let (host, busy_after) = (Arc::clone(&self.host), self.busy_after);
+        let host = Arc::clone(&self.host);
+        let busy_after = self.busy_after;
         Box::pin(async move {
             let answer = match answered? {
                 Err(answer) => answer,

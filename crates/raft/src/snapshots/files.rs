@@ -135,7 +135,8 @@ impl SnapshotFiles {
             error_found.or(missing).map_or(Ok(()), Err)?;
         }
         let host = Arc::clone(host);
-        let (newest, write_lock) = (Mutex::new(newest), tokio::sync::Mutex::default());
+        let newest = Mutex::new(newest);
+        let write_lock = tokio::sync::Mutex::default();
         let former = Mutex::new(names.last().and_then(|name| index_of(name)));
         let is_stopping = AtomicBool::new(false);
         Ok(Self(Arc::new(Inner { host, files, dir, newest, former, write_lock, is_stopping })))
@@ -286,7 +287,8 @@ mod tests {
             let host = host.clone() as Arc<dyn Host>;
             files.create_dir(Path::new(DIR)).await.expect("a directory");
             let open = |holds, purged: Option<u64>| {
-                let (files, purged) = (Arc::new(files.clone()), purged.map(|at| id_of(1, 1, at)));
+                let files = Arc::new(files.clone());
+                let purged = purged.map(|at| id_of(1, 1, at));
                 SnapshotFiles::open(&host, files, DIR.into(), Some(at(holds)), purged)
             };
             let store = open(0, None).expect("an empty directory");

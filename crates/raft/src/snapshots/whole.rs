@@ -69,9 +69,10 @@ impl IncomingState {
     }
 
     pub(super) fn verified(self) -> Result<Bytes, String> {
-        match payload_hash(&self.state) == self.hash {
-            true => Ok(self.state.into()),
-            false => Err("the snapshot does not match its hash".to_owned()),
+        if payload_hash(&self.state) == self.hash {
+            Ok(self.state.into())
+        } else {
+            Err("the snapshot does not match its hash".to_owned())
         }
     }
 }

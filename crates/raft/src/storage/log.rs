@@ -121,9 +121,10 @@ impl LogShared {
     /// Records and logs why the log cannot continue; commands are rejected until
     /// [`record_resumed`](Self::record_resumed).
     fn record_blocked(&self, error: &SegmentError) {
-        let (flag, cause) = match error.is_full() {
-            true => (&self.is_full, "the disk is full"),
-            false => (&self.too_many_open_files, "too many open files"),
+        let (flag, cause) = if error.is_full() {
+            (&self.is_full, "the disk is full")
+        } else {
+            (&self.too_many_open_files, "too many open files")
         };
         if !flag.swap(true, Ordering::Relaxed) {
             tracing::error!(%error, "{cause}: the log cannot continue, and commands are rejected");
@@ -178,7 +179,8 @@ impl LogStorage {
         let writer = recovered.writer.run(Arc::clone(&shared), queue);
         let (beside_writer, task) = oneshot::channel();
         drop(host.spawn_thread("log-flush", Box::pin(run_with_task(Box::pin(writer), task))));
-        let (dir, beside_writer) = (dir.to_owned(), Mutex::new(Some(beside_writer)));
+        let dir = dir.to_owned();
+        let beside_writer = Mutex::new(Some(beside_writer));
         Ok(Self(Arc::new(Inner { host: Arc::clone(host), dir, shared, jobs, beside_writer })))
     }
 
@@ -324,7 +326,8 @@ impl RaftLogReader<TypeConfig> for LogStorage {
             Bound::Unbounded => u64::MAX,
         };
         let mut entries = self.0.shared.entries.lock();
-        let (start, end) = (start.max(entries.first()), end.min(entries.end()));
+        let start = start.max(entries.first());
+        let end = end.min(entries.end());
         if start >= end { Ok(Vec::new()) } else { entries.read(start, end, usize::MAX) }
     }
 

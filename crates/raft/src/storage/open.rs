@@ -108,7 +108,8 @@ pub(crate) async fn open_journal<L: Log>(
     let replica = replica.with_incarnation(incarnation).with_disk(disk);
     let opened = Replica::open(Arc::clone(host), replica, async |applier| {
         context.backlog.get_or_init(|| applier.checkpoint_backlog());
-        let (holds, purged) = (applier.applied(), log.purged());
+        let holds = applier.applied();
+        let purged = log.purged();
         let snapshots = SnapshotFiles::open(host, dir.files(), dir.snapshots(), holds, purged);
         let snapshots = snapshots.map_err(Fault::from)?;
         let store = Store {

@@ -77,8 +77,8 @@ impl HistoryRepair {
     /// Answers a request for a part of the history.
     pub(crate) fn serve(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let (answer, answered) = oneshot::channel();
-        let (history, part_bytes) =
-            (Arc::clone(&self.history), self.options.snapshot_part_bytes.max(1));
+        let history = Arc::clone(&self.history);
+        let part_bytes = self.options.snapshot_part_bytes.max(1);
         let raft = self.raft.get().cloned();
         let read = async move {
             let found = wire::decode_history_request(request).map_err(|error| error.to_string());

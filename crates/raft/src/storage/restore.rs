@@ -69,7 +69,8 @@ pub fn restore<'a>(
     Box::pin(async move {
         let restoring = RestoringDir::begin(&**host, dir, name).await?;
         let data = restoring.data();
-        let (files, incarnation) = (data.files(), data.identity().incarnation);
+        let files = data.files();
+        let incarnation = data.identity().incarnation;
         backup.prepare_first_start(&*files, data.path(), incarnation).await?;
         let snapshot = backup.restore(&files, &data.journal(), incarnation).await?;
         backup.restore_views(&*files, data.path()).await?;
@@ -93,7 +94,8 @@ async fn create_log(
     let members = members.map_err(|error| io_error(io::Error::other(error.to_string())))?;
     let last_membership = Membership::new(Some(last), members);
     let meta = SnapshotMeta { last_log_id: Some(last), last_membership };
-    let (files, dir) = (data.files(), data.snapshots());
+    let files = data.files();
+    let dir = data.snapshots();
     let snapshots = SnapshotFiles::open(host, files, dir, snapshot.upto, None)?;
     snapshots.save(Snapshot { meta, snapshot }).await.map_err(io_error)?;
     let options = StorageOptions::default();

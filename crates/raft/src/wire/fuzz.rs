@@ -84,7 +84,8 @@ fn check(message: Bytes) {
     match encoded {
         Ok(encoded) => {
             assert_eq!(reencode(&encoded).as_ref(), Ok(&encoded));
-            let (decoded, decoded_again) = (debug(&message), debug(&encoded));
+            let decoded = debug(&message);
+            let decoded_again = debug(&encoded);
             assert_eq!(decoded.len(), 1, "only one decoder accepts it");
             assert_eq!(decoded, decoded_again);
         }

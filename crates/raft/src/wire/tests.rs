@@ -17,9 +17,8 @@ use crate::raft::records::id_of;
 use crate::{Entry, LogId, Membership, Node, StoreId, TypeConfig, Vote};
 
 fn votes(committed: bool) -> impl Strategy<Value = Vote> {
-    (0..u64::MAX, any::<u64>()).prop_map(move |(term, node)| match committed {
-        true => Vote::new_committed(term, node),
-        false => Vote::new(term, node),
+    (0..u64::MAX, any::<u64>()).prop_map(move |(term, node)| {
+        if committed { Vote::new_committed(term, node) } else { Vote::new(term, node) }
     })
 }
 
@@ -342,7 +341,8 @@ fn encoded_memberships_are_limited() {
         leader_commit: None,
     };
     let mut first = joined(&encode_append(&request).expect("dense")).to_vec();
-    let (row, members) = (first.len() - 21, nodes(4 << 20));
+    let row = first.len() - 21;
+    let members = nodes(4 << 20);
     first[row] = 2;
     first[row + 1..row + 5].copy_from_slice(&(members.len() as u32).to_le_bytes());
     let bytes = [&first[..], &members].concat().into();

@@ -80,7 +80,8 @@ pub(crate) fn decode_transfer_response(
         ACCEPTED => Ok(Ok(())),
         VOTE_CHANGED => match (&response.expected_vote, &response.actual_vote) {
             (Some(expected), Some(actual)) => {
-                let (expected, actual) = (vote(expected), vote(actual));
+                let expected = vote(expected);
+                let actual = vote(actual);
                 Ok(Err(TransferLeaderError::VoteChanged { expected, actual }))
             }
             _ => Err(malformed("a vote is missing")),

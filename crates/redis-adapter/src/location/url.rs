@@ -7,7 +7,8 @@ use super::options::{Options, present};
 use super::{FORMS, Login};
 
 pub(super) fn read(scheme: &str, rest: &str) -> Result<Options, String> {
-    let (mut options, scheme) = (Options::default(), scheme.to_ascii_lowercase());
+    let mut options = Options::default();
+    let scheme = scheme.to_ascii_lowercase();
     let base = scheme.strip_suffix("+sentinel").or(scheme.strip_suffix("-sentinel"));
     options.has_tls = match base.unwrap_or(&scheme) {
         "redis" | "valkey" => false,

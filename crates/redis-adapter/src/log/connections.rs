@@ -61,7 +61,8 @@ impl Connections {
         self: &Arc<Self>,
         call: impl Future<Output = Result<T, StoreFailure>> + Send + 'static,
     ) -> BoxFuture<'static, Result<T, StoreFailure>> {
-        let (task, this) = (self.server.thread.spawn(call), self.clone());
+        let task = self.server.thread.spawn(call);
+        let this = self.clone();
         Box::pin(async move {
             let location = &this.server.location;
             task.await

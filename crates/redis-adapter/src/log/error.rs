@@ -16,14 +16,15 @@ const DENIED_IN_SCRIPT: [&str; 2] = ["The user executing the script", "ACL failu
 /// rejections. The server checks its memory only before that write
 /// (<https://redis.io/docs/latest/develop/programmability/eval-intro/#execution-under-low-memory-conditions>).
 pub(super) fn failed(error: &RedisError, location: &Location, names: &Names) -> StoreFailure {
-    let (code, why) = (error.code().unwrap_or_default(), reason(error));
+    let code = error.code().unwrap_or_default();
+    let why = reason(error);
     StoreFailure::Rejected(match code {
         "NOTAPE" => lost_stream(location, &why),
         "WRONGTYPE" => not_a_journal(location, names),
         "NOAUTH" => wrong_login(location, "it requires a password"),
         _ if code == "NOPERM" || DENIED_IN_SCRIPT.iter().any(|text| why.contains(text)) => {
-            let (user, prefix) =
-                (location.login.user.as_deref().unwrap_or("default"), &names.prefix);
+            let user = location.login.user.as_deref().unwrap_or("default");
+            let prefix = &names.prefix;
             StoreError::Unusable(format!(
                 "Redis at {location}: {why}: let an administrator run `ACL SETUSER {user} ~{prefix}* {COMMANDS}`"
             ))

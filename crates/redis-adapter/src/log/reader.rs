@@ -44,13 +44,15 @@ impl TapeReader {
         pace: ReadPace,
         after: u64,
     ) -> Self {
-        let (key, page) = (key.to_owned(), VecDeque::new());
+        let key = key.to_owned();
+        let page = VecDeque::new();
         Self { connections, key, session: None, after, page, pace, has_caught_up: false }
     }
 
     async fn read_page(&mut self) -> Result<(), StoreError> {
-        let (connections, key, session) =
-            (self.connections.clone(), self.key.clone(), self.session.take());
+        let connections = self.connections.clone();
+        let key = self.key.clone();
+        let session = self.session.take();
         let mut read = cmd("XREAD");
         read.arg("COUNT").arg(PAGE_RECORDS_MAX).arg("BLOCK").arg(BLOCK_MILLIS);
         read.arg("STREAMS").arg(&key).arg(self.after);
@@ -78,7 +80,8 @@ impl TapeReader {
         });
         let (session, page) = read.await?;
         self.has_caught_up = (1..PAGE_RECORDS_MAX).contains(&page.len());
-        (self.session, self.page) = (Some(session), page.into());
+        self.session = Some(session);
+        self.page = page.into();
         Ok(())
     }
 }
@@ -94,7 +97,9 @@ impl RecordReader for TapeReader {
         let Connections { server, names, .. } = &*self.connections;
         self.after += 1;
         if id != format!("{}-0", self.after) {
-            let (key, location, place) = (&self.key, &server.location, self.after);
+            let key = &self.key;
+            let location = &server.location;
+            let place = self.after;
             return Err(StoreError::Missing(format!(
                 "the stream {key} at {location} has no place {place}: the next entry is {id}"
             )));

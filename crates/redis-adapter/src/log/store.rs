@@ -121,7 +121,8 @@ impl Store for RedisStore {
 
     fn create(&self, incarnation: u64) -> BoxFuture<'_, Result<Arc<dyn Tape>, StoreError>> {
         Box::pin(async move {
-            let (settings, key) = (self.prepare().await?, self.connections.names.tape(incarnation));
+            let settings = self.prepare().await?;
+            let key = self.connections.names.tape(incarnation);
             self.connections.run::<()>(script(CREATE, &key)).await?;
             self.open_tape(key, settings).await
         })

@@ -45,7 +45,8 @@ impl Sentinel {
     ) -> Result<Report, StoreError> {
         let asked =
             timeout(ANSWER_TIMEOUT, Box::pin(self.connect_and_ask(connector, service))).await;
-        let (address, name) = (&self.address, &service.name);
+        let address = &self.address;
+        let name = &service.name;
         match asked.unwrap_or_else(|elapsed| Err(io::Error::from(elapsed).into())) {
             Ok(Some(report)) => Ok(report),
             Ok(None) => Err(StoreError::Unusable(format!(
@@ -64,8 +65,8 @@ impl Sentinel {
             Some(session) => session,
             None => connector.connect(&self.address, &service.login).await?,
         };
-        let (mut answer, shared) =
-            (report(&session, &service.name).await, &connector.location.login);
+        let mut answer = report(&session, &service.name).await;
+        let shared = &connector.location.login;
         // Sentinels often have the password of their primary, and as often none.
         let is_refused =
             answer.as_ref().is_err_and(|it| matches!(it.code(), Some("NOAUTH" | "NOPERM")));

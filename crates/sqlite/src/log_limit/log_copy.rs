@@ -26,7 +26,8 @@ impl LogCopy {
         if let (None, Location::File(path)) = (&self.database, location) {
             self.database = File::open(path).ok().map(Arc::new);
         }
-        let (location, database) = (location.clone(), self.database.clone());
+        let location = location.clone();
+        let database = self.database.clone();
         let run = move || copy(&location, database.as_deref()?);
         self.thread = Some(thread::Builder::new().name("table log".to_owned()).spawn(run));
     }
@@ -49,7 +50,8 @@ impl LogCopy {
 /// Returns the page at which a reader has stopped it. None also after an error, which the writer's own copy reports.
 fn copy(location: &Location, database: &File) -> Option<i64> {
     let connection = location.writer().ok()?;
-    let (mut pages, mut copied) = (0_i64, 0_i64);
+    let mut pages = 0_i64;
+    let mut copied = 0_i64;
     for _ in 0..ROUNDS_MAX {
         let before = copied;
         let counts = connection

@@ -105,7 +105,8 @@ impl Application<'_> {
 
     /// Starts a caller and a callee, and waits until the callee is reachable.
     async fn pair(&self) -> (Process, Process) {
-        let (caller, callee) = (self.start("caller").await, self.start("callee").await);
+        let caller = self.start("caller").await;
+        let callee = self.start("callee").await;
         self.wait_until_reached(&caller, &callee).await;
         (caller, callee)
     }
@@ -155,7 +156,8 @@ impl CourierHandler for Echo {
         if request != PING {
             self.seen.lock().push(request.clone());
         }
-        let (mut is_released, max) = (self.is_released.subscribe(), self.message_bytes_max);
+        let mut is_released = self.is_released.subscribe();
+        let max = self.message_bytes_max;
         Box::pin(async move {
             if request == HOLD {
                 // It fails when the check has ended.
@@ -218,7 +220,8 @@ async fn courier_2_processes_of_the_application_are_found(
     application: Application<'_>,
     another: Application<'_>,
 ) {
-    let (own, _stranger) = (application.start("node").await, another.start("stranger").await);
+    let own = application.start("node").await;
+    let _stranger = another.start("stranger").await;
     // A duplicate name, and names with characters that are special to servers.
     let mut others = Vec::new();
     for name in ["node", "*", "höst.example.com:5001 >"] {
@@ -291,7 +294,8 @@ async fn courier_5_a_flood_is_not_run_at_once(application: Application<'_>) {
     let calls = (0..FLOOD).map(|_| caller.courier.call(callee.address(), HOLD, SHORT * 10));
     let responses = join_all(calls).await;
     let is_unknown = |response: &&_| matches!(response, Err(CallError::Unknown(_)));
-    let (unknown, running) = (responses.iter().filter(is_unknown).count(), callee.seen().len());
+    let unknown = responses.iter().filter(is_unknown).count();
+    let running = callee.seen().len();
     assert!(running < FLOOD, "courier 5: the handler runs all {FLOOD} requests");
     assert!(running <= unknown, "courier 3: {running} requests run, and {unknown} may");
     callee.release();

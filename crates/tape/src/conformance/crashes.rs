@@ -76,7 +76,8 @@ pub async fn stall_suite(tape: &dyn Tape, mut set_running: impl FnMut(bool)) {
 async fn write_until_error(tape: Arc<dyn Tape>, acknowledged: Arc<Watermark>) -> WriteError {
     loop {
         let before = acknowledged.get().0;
-        let (first, last) = (before + 1, before + RECORDS_PER_WRITE);
+        let first = before + 1;
+        let last = before + RECORDS_PER_WRITE;
         match tape.write(first, (first..=last).map(record).collect()).await {
             Ok(()) => acknowledged.advance(Offset(last)),
             Err(error) => return error,

@@ -51,8 +51,10 @@ impl LogHarness for Harness<'_> {
     }
 
     async fn open(&mut self, recorder: &Recorder) {
-        let (subject, host) = (self.subject, self.host());
-        let (app, network) = (subject.new_app(), Server::new(host.clone(), host.random()));
+        let subject = self.subject;
+        let host = self.host();
+        let app = subject.new_app();
+        let network = Server::new(host.clone(), host.random());
         let starts = (0..NODES).map(async |node| {
             let name = NodeName::new(format!("node{node}"));
             let address = Address { name: name.clone(), life: InstanceId(host.random()) };
@@ -65,7 +67,8 @@ impl LogHarness for Harness<'_> {
             // The suite expects no spontaneous leader change, even on a busy machine.
             options.timing.election_timeout = Duration::from_secs(10);
             options.timing.answer_timeout = Duration::from_secs(30);
-            let (store, applier) = (subject.connect(&app).await, Box::new(recorder.applier(node)));
+            let store = subject.connect(&app).await;
+            let applier = Box::new(recorder.applier(node));
             let log = TapeLog::open(host.clone(), store, courier, options, applier);
             Arc::new(log.await.expect("it starts"))
         });

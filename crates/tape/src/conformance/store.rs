@@ -46,7 +46,8 @@ async fn store_1_one_of_racing_swaps_succeeds(subject: &Subject) {
 
 async fn store_2_the_pointer_is_that_of_the_last_swap(subject: &Subject) {
     let app = subject.new_app();
-    let (store, other) = (subject.connect(&app).await, subject.connect(&app).await);
+    let store = subject.connect(&app).await;
+    let other = subject.connect(&app).await;
     let wrong = Bytes::from_static(b"wrong");
     assert_eq!(store.pointer().await, Ok(None), "store 2: a new application has no pointer");
     assert_eq!(store.swap_pointer(1, wrong.clone()).await, Ok(false), "store 1: no revision 1");
@@ -95,7 +96,8 @@ async fn store_3_racing_clients_create_one_tape(subject: &Subject) {
 
 async fn store_3_incarnations_and_applications_are_separate(subject: &Subject) {
     let app = subject.new_app();
-    let (store, other) = (subject.connect(&app).await, subject.connect(&format!("{app}x")).await);
+    let store = subject.connect(&app).await;
+    let other = subject.connect(&format!("{app}x")).await;
     assert_eq!(store.swap_pointer(0, "value".into()).await, Ok(true), "store 1: the first swap");
     assert_eq!(other.pointer().await, Ok(None), "store 2: the pointer of another application");
     for (store, incarnation) in [(&store, 7), (&store, u64::MAX), (&other, 7)] {

@@ -91,7 +91,8 @@ pub(super) async fn tape_3_racing_records_stay_at_their_places(subject: &Subject
     };
     let acknowledged =
         join_all((1..).zip(&tapes).map(|(writer, tape)| race(writer, &**tape))).await;
-    let (mut records, mut writers) = (tapes[0].read(0), Vec::new());
+    let mut records = tapes[0].read(0);
+    let mut writers = Vec::new();
     for place in 1..=ends(&*tapes[0]).await.1 {
         let found = next(&mut records, place).await;
         let writer = (1..=3).find(|writer| found == bytes(*writer, place));

@@ -46,7 +46,9 @@ impl AppliedPoint {
 impl DataDir {
     /// Returns the point that earlier processes have reached.
     pub(crate) async fn open_applied_point(&self) -> Result<Point, Fault> {
-        let (files, path, kind) = (&*self.files, self.dir.join(APPLIED), FileKind::Bookmark);
+        let files = &*self.files;
+        let path = self.dir.join(APPLIED);
+        let kind = FileKind::Bookmark;
         let (file, point) = match SlotFile::open(files, &path, kind).await.map_err(file_fault)? {
             Some((file, mut bytes)) if bytes.len() == 16 => {
                 (file, Point { place: bytes.get_u64_le(), hash: bytes.get_u64_le() })

@@ -31,7 +31,8 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(super) fn read(files: &dyn Files, dir: &Path) -> Result<Option<Self>, Fault> {
-        let (path, shown) = (dir.join(IDENTITY), dir.display());
+        let path = dir.join(IDENTITY);
+        let shown = dir.display();
         if let Ok(Some(_)) = read_whole(files, &path, FileKind::Identity) {
             return Err(faults::unavailable(format!(
                 "the data directory {shown} belongs to a node with a Raft log, not to one whose journal is on \
@@ -64,7 +65,9 @@ impl Identity {
     pub(super) fn check(&self, dir: &Path, options: &Options) -> Result<(), Fault> {
         self.check_complete(dir)?;
         let Self { name: owner, application: of, .. } = self;
-        let (dir, name, application) = (dir.display(), &options.replica.node, &options.application);
+        let dir = dir.display();
+        let name = &options.replica.node;
+        let application = &options.application;
         let why = if of != application {
             format!(
                 "the data directory {dir} belongs to the application `{of}`, and this is \
@@ -106,7 +109,8 @@ impl DataDir {
             segment_bytes: genesis.segment_bytes,
             is_restoring,
         };
-        let (path, payload) = (self.dir.join(IDENTITY), identity.encode_to_vec());
+        let path = self.dir.join(IDENTITY);
+        let payload = identity.encode_to_vec();
         let written = write_whole(&*self.files, &path, FileKind::TapeIdentity, LAYOUT, &payload);
         written.await.map_err(file_fault)
     }

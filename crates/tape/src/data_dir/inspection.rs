@@ -52,13 +52,14 @@ impl DataDir {
 impl Inspection {
     /// Reads every byte, and reports for each file its content or the damage.
     pub fn verify(&self) -> Vec<FileReport> {
-        let (files, Identity { name, application, incarnation, .. }) =
-            (&*self.files, &self.identity);
+        let files = &*self.files;
+        let Identity { name, application, incarnation, .. } = &self.identity;
         let owner = format!("node `{name}` of `{application}`, incarnation {incarnation:x}");
         let mut reports = vec![FileReport::new(self.dir.join(IDENTITY), Ok::<_, String>(owner))];
         let whole = |kind| move |path: &Path| read_whole(files, path, kind).map(drop);
         let slots = |kind| move |path: &Path| SlotFile::read(files, path, kind).map(drop);
-        let (applied, lost) = ("the last applied place", "entries that the store has lost");
+        let applied = "the last applied place";
+        let lost = "entries that the store has lost";
         reports.extend(self.each("", APPLIED, applied, &slots(FileKind::Bookmark)));
         reports.extend(self.each("", LOST_ENTRIES, lost, &whole(FileKind::LostEntries)));
         reports.extend(self.each("bookmarks", BOOKMARK, "a bookmark", &whole(FileKind::Bookmark)));
@@ -97,7 +98,8 @@ impl Inspection {
     /// # Errors
     /// When a file is corrupt.
     pub fn effects(&self, each: impl FnMut(DumpedEffect) -> bool) -> Result<(), Fault> {
-        let (journal, incarnation) = (self.dir.join("journal"), self.identity.incarnation);
+        let journal = self.dir.join("journal");
+        let incarnation = self.identity.incarnation;
         dump_history(&self.files, &journal, incarnation, std::iter::empty(), each)
     }
 

@@ -121,8 +121,11 @@ impl Driver {
         if let Some(window) = reloaded {
             self.window = Arc::new(window);
         }
-        (self.reload_from, self.short_since, self.drain) = (None, None, None);
-        (self.read_place, self.compared_end) = (self.chain.place(), end);
+        self.reload_from = None;
+        self.short_since = None;
+        self.drain = None;
+        self.read_place = self.chain.place();
+        self.compared_end = end;
         self.shared.view().compared_place = 0;
         self.pipeline.distrust();
         self.shared.attachments.advance(self.shared.attachments.get().next());
@@ -268,10 +271,8 @@ impl Driver {
         let outcome = self.chain.read(&record);
         let index = self.shared.genesis().index(self.chain.cursor().term, self.chain.place());
         let mut own = self.pipeline.take_own(&record);
-        let (is_entry, is_joined) = (
-            matches!(outcome, RecordOutcome::Entry(_)),
-            record.header.is_some_and(|it| it.parts > 1),
-        );
+        let is_entry = matches!(outcome, RecordOutcome::Entry(_));
+        let is_joined = record.header.is_some_and(|it| it.parts > 1);
         let joined = match &outcome {
             RecordOutcome::Entry(entry) if is_joined => Some(entry.clone()),
             _ => None,
@@ -329,7 +330,8 @@ impl Driver {
         let leadership = shared.leadership_at(self.chain.cursor());
         if let Some(reason) = reason.filter(|_| self.is_ready) {
             let leader = leadership.leader.as_ref().map(catga_vocabulary::NodeName::as_str);
-            let (node, term) = (shared.name(), leadership.term);
+            let node = shared.name();
+            let term = leadership.term;
             tracing::info!(%node, term, leader, ?reason, "a node has claimed the leadership");
         }
         self.send(ApplyMessage::Leadership(leadership));
@@ -347,17 +349,20 @@ impl Driver {
 
     /// Sends the batch to the apply thread, and publishes the cursor to the other tasks.
     pub(super) fn flush(&mut self) {
-        let (place, applied) = (self.chain.place(), self.shared.genesis().place(self.delivered));
+        let place = self.chain.place();
+        let applied = self.shared.genesis().place(self.delivered);
         if self.batch.is_due {
             let mut batch = std::mem::take(&mut self.batch);
             batch.place = place;
             let is_whole = !self.chain.is_inside_entry() && place >= applied;
             batch.latest = is_whole.then(|| self.bookmark());
             batch.bytes += size_of::<ApplyMessage>();
-            let (now, mut view) = (self.shared.host.now(), self.shared.view());
+            let now = self.shared.host.now();
+            let mut view = self.shared.view();
             view.cursor.clone_from(self.chain.cursor());
-            (view.highest_place, view.progress_at, view.error) =
-                (place.max(self.applied_place()), now, None);
+            view.highest_place = place.max(self.applied_place());
+            view.progress_at = now;
+            view.error = None;
             if batch.has_counted {
                 view.heard_at = now;
             }

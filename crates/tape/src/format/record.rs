@@ -95,7 +95,8 @@ pub(crate) struct Header {
 impl Header {
     /// The header of a record without a predecessor or a writer.
     pub(crate) fn unchained(kind: RecordKind, place: u64) -> Self {
-        let (seen, instance) = (Point::default(), InstanceId(0));
+        let seen = Point::default();
+        let instance = InstanceId(0);
         Self { kind, attempt: 0, term: 0, place, after: 0, seen, instance, part: 1, parts: 1 }
     }
 }

@@ -30,12 +30,14 @@ pub(crate) async fn call(
     mut body: Bytes,
     within: Duration,
 ) -> Result<Bytes, CallError> {
-    let (limit, part_bytes) = (message_bytes_max(shared), part_bytes(shared));
+    let limit = message_bytes_max(shared);
+    let part_bytes = part_bytes(shared);
     if body.len() > limit {
         return Err(CallError::NotSent(format!("it exceeds the limit of {limit} bytes")));
     }
     let exchange = Exchange { shared, to, deadline: shared.host.now().saturating_add(within) };
-    let (mut id, mut offset) = (0, 0);
+    let mut id = 0;
+    let mut offset = 0;
     if body.len() > part_bytes {
         id = shared.split.lock().next_id();
     }

@@ -22,7 +22,8 @@ fn request(choices: &mut Choices<'_>, incarnation: u64) -> Bytes {
             ..PeerStatus::default()
         }),
         1 => {
-            let (id, piece) = (choices.below(3) as u64, choices.flip().then_some(0));
+            let id = choices.below(3) as u64;
+            let piece = choices.flip().then_some(0);
             wire::encode(&SnapshotRead { id, piece, offset: choices.number() })
         }
         _ => choices.bytes(40).to_vec().into(),

@@ -22,7 +22,8 @@ const FOLLOWER_INTERVALS: u32 = 10;
 
 /// Runs until it is aborted.
 pub(crate) async fn run(shared: Arc<TapeShared>) {
-    let (host, interval) = (&*shared.host, shared.options.timing.heartbeat_interval);
+    let host = &*shared.host;
+    let interval = shared.options.timing.heartbeat_interval;
     // One future for each pending request, plus two endless loops.
     let mut running = FuturesUnordered::<BoxFuture<'_, ()>>::new();
     running.push(Box::pin(discover(&shared)));
@@ -122,10 +123,13 @@ fn heard(shared: &TapeShared, from: &Address, status: PeerStatus) {
         }
         return members.unanswered(from, false);
     }
-    let (now, has_stopped) = (shared.host.now(), status.phase() >= PeerPhase::Stopped);
+    let now = shared.host.now();
+    let has_stopped = status.phase() >= PeerPhase::Stopped;
     let mut view = shared.view();
     if view.cursor.leader.as_ref() == Some(from) && status.leads {
-        (view.heard_at, view.is_leader_unconfirmed, view.is_leader_gone) = (now, false, false);
+        view.heard_at = now;
+        view.is_leader_unconfirmed = false;
+        view.is_leader_gone = false;
     }
     let place = view.cursor.at.place;
     drop(view);
@@ -147,7 +151,8 @@ fn leader_gone(shared: &TapeShared, address: &Address, is_certain: bool) {
 fn own_status(shared: &TapeShared) -> PeerStatus {
     // A leader that cannot reach the store must not keep other nodes from claiming.
     let is_stalled = shared.stalled(shared.options.timing.answer_timeout / 3).is_some();
-    let (is_ready, view) = (shared.is_ready(), shared.view());
+    let is_ready = shared.is_ready();
+    let view = shared.view();
     let phase = match (view.has_stopped, view.is_retired, is_ready) {
         (true, ..) => PeerPhase::Stopped,
         (_, true, _) => PeerPhase::Retired,

@@ -154,7 +154,9 @@ impl Members {
         }
         process.is_lagging = status.phase() == PeerPhase::Starting
             || place.saturating_sub(status.applied_place) > LAG_PLACES;
-        (process.status, process.heard_at, process.is_gone) = (Some(status), now, false);
+        process.status = Some(status);
+        process.heard_at = now;
+        process.is_gone = false;
     }
 
     /// Notes that `address` has answered a status request after `round_trip`.
@@ -199,7 +201,8 @@ impl Members {
             let is_due = process.asked_at.is_none_or(|at| now.saturating_sub(at) >= interval);
             let has_left = process.phase() == Some(PeerPhase::Left) && !is_leader;
             if is_due && !process.is_being_asked && !has_left {
-                (process.asked_at, process.is_being_asked) = (Some(now), true);
+                process.asked_at = Some(now);
+                process.is_being_asked = true;
                 due.push(address.clone());
             }
         }
@@ -318,7 +321,8 @@ mod tests {
     #[test]
     fn full_table_replaces_only_the_longest_silent_unreachable_process() {
         let address = |n: u64| Address { name: NodeName::new("node"), life: InstanceId(n) };
-        let (mut members, most) = (Members::new(Bytes::new()), PROCESSES_MAX as u64);
+        let mut members = Members::new(Bytes::new());
+        let most = PROCESSES_MAX as u64;
         for n in 0..most {
             members.heard(&address(most - n), PeerStatus::default(), 0, Duration::from_micros(n));
         }

@@ -54,7 +54,8 @@ impl CourierHandler for PeerServer {
 
 async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerResponse, Unanswered> {
     let request: PeerRequest = wire::decode(request).map_err(Unanswered::Rejected)?;
-    let (topic, instance) = (request.topic(), InstanceId(request.instance));
+    let topic = request.topic();
+    let instance = InstanceId(request.instance);
     let is_peer = request.incarnation.is_some() && request.incarnation == shared.incarnation();
     if is_peer {
         calls::announce(shared, request.place);
@@ -75,9 +76,11 @@ async fn respond(shared: &Arc<TapeShared>, request: Bytes) -> Result<PeerRespons
             None => Bytes::new(),
         },
     };
-    let (part_bytes, mut rest) = (calls::part_bytes(shared), None);
+    let part_bytes = calls::part_bytes(shared);
+    let mut rest = None;
     if body.len() > part_bytes {
-        let (later, now) = (body.split_off(part_bytes), shared.host.now());
+        let later = body.split_off(part_bytes);
+        let now = shared.host.now();
         rest = Some(
             shared.split.lock().keep_response(instance, later, now).map_err(Unanswered::Failed)?,
         );

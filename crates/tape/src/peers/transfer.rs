@@ -23,7 +23,8 @@ pub(crate) fn attempt_time(shared: &TapeShared) -> Duration {
 pub(crate) async fn pass_to(shared: &TapeShared, name: &NodeName) -> Result<(), String> {
     let to = shared.members.lock().resolve(name).cloned();
     let to = to.ok_or_else(|| format!("{} does not know {name}", shared.name()))?;
-    let (term, within) = (shared.view().cursor.term, attempt_time(shared));
+    let term = shared.view().cursor.term;
+    let within = attempt_time(shared);
     let hold = |until| {
         let (reply, place) = oneshot::channel();
         // A driver that has stopped drops the reply.

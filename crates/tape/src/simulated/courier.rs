@@ -72,7 +72,9 @@ impl Courier for SimulatedCourier {
         if request.len() > self.message_bytes_max() {
             return Box::pin(ready(Err(CallError::NotSent("it is too large".to_owned()))));
         }
-        let (server, from, to) = (self.server.clone(), self.address.name.clone(), to.clone());
+        let server = self.server.clone();
+        let from = self.address.name.clone();
+        let to = to.clone();
         Box::pin(async move {
             let response = timeout(&*server.0.host, within, exchange(&server, &from, &to, request));
             response.await.unwrap_or_else(|_| Err(CallError::Unknown("it timed out".to_owned())))

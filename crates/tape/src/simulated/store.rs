@@ -57,7 +57,8 @@ impl Store for SimulatedStore {
 
 impl SimulatedStore {
     fn tape(&self, incarnation: u64) -> Arc<dyn Tape> {
-        let (server, client) = (self.server.clone(), self.client.clone());
+        let server = self.server.clone();
+        let client = self.client.clone();
         Arc::new(SimulatedTape { server, client, incarnation, last_write: Mutex::default() })
     }
 }

@@ -33,7 +33,8 @@ impl Tape for SimulatedTape {
         if let Err(error) = self.admit(&mut state, &records) {
             return Box::pin(ready(Err(WriteError::Rejected(error))));
         }
-        let (delay, repeat) = (state.delay(|it| it.delayed), state.delay(|it| it.repeated));
+        let delay = state.delay(|it| it.delayed);
+        let repeat = state.delay(|it| it.repeated);
         let mut is_answered = !state.happens(|faults| faults.answer_lost);
         if state.happens(|faults| faults.lost) {
             records.truncate(state.random() as usize % records.len().max(1));
@@ -42,7 +43,8 @@ impl Tape for SimulatedTape {
         drop(state);
         let (arrived, arrival) = oneshot::channel::<()>();
         let before = delay.is_none().then(|| self.last_write.lock().replace(arrival)).flatten();
-        let (server, incarnation) = (self.server.clone(), self.incarnation);
+        let server = self.server.clone();
+        let incarnation = self.incarnation;
         let (answer, answered) = oneshot::channel();
         let travel = async move {
             server.0.host.sleep(LATENCY + delay.unwrap_or_default()).await;

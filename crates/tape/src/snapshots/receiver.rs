@@ -31,7 +31,8 @@ pub(crate) fn install(
     shared: &Arc<TapeShared>,
     applied: Option<LogIndex>,
 ) -> BoxFuture<'static, Result<Bookmark, Fault>> {
-    let (host, shared) = (&*shared.host, Arc::clone(shared));
+    let host = &*shared.host;
+    let shared = Arc::clone(shared);
     on_thread(host, "snapshot-receive", async move {
         let (snapshot, bookmark) = fetch_from_any(&shared, applied).await;
         let (reply, installed) = oneshot::channel();
@@ -96,8 +97,8 @@ impl Source<'_> {
             (false, true) => return Err("it has no data directory, and this node has one".into()),
             _ => {}
         }
-        let (upto, bookmark) =
-            (offer.upto.map(LogIndex::from), Bookmark::decode(offer.bookmark.clone()));
+        let upto = offer.upto.map(LogIndex::from);
+        let bookmark = Bookmark::decode(offer.bookmark.clone());
         let bookmark = bookmark.filter(|bookmark| bookmark.applied == upto);
         let bookmark = bookmark.ok_or("its bookmark does not match its snapshot")?;
         let ends = shared.tape().ends().await.map_err(|error| error.to_string())?;

@@ -21,7 +21,8 @@ pub(crate) async fn offer(shared: &TapeShared) -> Result<Bytes, String> {
     }
     shared.transfers.lock().check_room()?;
     let (snapshot, bookmark) = super::make(shared).await.map_err(|fault| fault.to_string())?;
-    let (upto, pieces) = (snapshot.upto, shared.transfers.lock().pieces.clone());
+    let upto = snapshot.upto;
+    let pieces = shared.transfers.lock().pieces.clone();
     let transfer = on_thread(&*shared.host, "snapshot-open", async move {
         let Some(pieces) = pieces else {
             return Ok(Transfer { data: snapshot.data, pieces: None });

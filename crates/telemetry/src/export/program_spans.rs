@@ -137,8 +137,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Tracer {
             Some(Recorder::Unconnected) | None => return,
         };
         let Some(opened) = context.span(id) else { return };
-        let (current, enclosing) =
-            (CallContext::current(), opened.parent().as_ref().and_then(call_of));
+        let current = CallContext::current();
+        let enclosing = opened.parent().as_ref().and_then(call_of);
         let Some(call) = current.trace.or(enclosing) else { return };
         if is_own && call.flags & SAMPLED == 0 {
             return;
@@ -149,9 +149,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Tracer {
             let parent = span_data::span_context(call, current.trace_state.as_deref());
             opentelemetry::Context::current().with_remote_span_context(parent).attach()
         });
-        match is_own {
-            true => spans.layer().on_new_span(attributes, id, context.clone()),
-            false => PARENT.set(parent),
+        if is_own {
+            spans.layer().on_new_span(attributes, id, context.clone())
+        } else {
+            PARENT.set(parent)
         }
     }
 

@@ -147,7 +147,8 @@ fn endpoint(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Uri, String>
         url = format!("{}/v1/traces{query}", base.trim_end_matches('/'));
     }
     let url = url.parse::<Uri>().ok().filter(|url| {
-        let (host, authority) = (url.host().unwrap_or_default(), url.authority());
+        let host = url.host().unwrap_or_default();
+        let authority = url.authority();
         // Rejects user info and non-numeric ports.
         let is_plain = authority.is_some_and(|authority| {
             !authority.as_str().contains('@') && (authority == host || authority.port().is_some())
@@ -189,7 +190,9 @@ fn tls(variables: &mut Variables<'_>, is_grpc: bool) -> Result<Arc<ClientConfig>
     ];
     let [ca, certificate, key] =
         names.map(|name| variables.environment.path(name).map_err(|error| error.to_string()));
-    let (ca, certificate, key) = (ca?, certificate?, key?);
+    let ca = ca?;
+    let certificate = certificate?;
+    let key = key?;
     if certificate.is_none() && key.is_some() {
         variables.ignore(names[2], format_args!("{} is not set", names[1]));
     }
@@ -213,7 +216,8 @@ mod tests {
     fn read(given: &[(&str, &str)]) -> Result<(Option<CollectorSettings>, String), String> {
         let base = Some((ENDPOINT, "http://collector:4318/"));
         let base = base.filter(|_| given.iter().all(|(name, _)| *name != ENDPOINT));
-        let (environment, mut warnings) = (given.iter().copied().chain(base).collect(), Vec::new());
+        let environment = given.iter().copied().chain(base).collect();
+        let mut warnings = Vec::new();
         let settings = CollectorSettings::read(&mut Variables::new(&environment, &mut warnings))?;
         Ok((settings, warnings.join("\n")))
     }
@@ -247,7 +251,8 @@ mod tests {
             ("", "", "http://localhost:4317/"),
         ] {
             let given = [(ENDPOINT, target), ("OTEL_EXPORTER_OTLP_INSECURE", insecure)];
-            let (environment, mut warnings) = (given.into_iter().collect(), Vec::new());
+            let environment = given.into_iter().collect();
+            let mut warnings = Vec::new();
             let read = super::endpoint(&mut Variables::new(&environment, &mut warnings), true);
             assert_eq!(read.expect(target).to_string(), url);
         }

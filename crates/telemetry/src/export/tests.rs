@@ -63,7 +63,8 @@ fn call(
 ) {
     let open = node.open_entry(caller, Duration::ZERO).expect("a span");
     let mut context = Context::default();
-    (context.trace, context.trace_state) = (Some(open.trace()), caller.map(|_| "shop=a1".into()));
+    context.trace = Some(open.trace());
+    context.trace_state = caller.map(|_| "shop=a1".into());
     node.carry_state(&mut context);
     CurrentCall::of(&context).enter(handler);
     node.export(vec![open.end(name, node.host().now(), Duration::ZERO)]);
@@ -141,8 +142,10 @@ fn spans_go_compressed_by_mutual_tls_with_their_headers_state_and_resource() {
     if !is_in_process_with("spans_go_compressed", &of_process) {
         return;
     }
-    let (ca, directory) = (Ca::new("collectors"), tempfile::tempdir().expect("a directory"));
-    let (server, client) = (ca.issue("server", &["127.0.0.1"]), ca.issue("client", &["client"]));
+    let ca = Ca::new("collectors");
+    let directory = tempfile::tempdir().expect("a directory");
+    let server = ca.issue("server", &["127.0.0.1"]);
+    let client = ca.issue("client", &["client"]);
     let file = |name: &str, text: &str| {
         let path = directory.path().join(name);
         std::fs::write(&path, text).expect("written");
@@ -208,8 +211,8 @@ impl SpanExporter for Kept {
 
 impl Kept {
     fn behind_tracer(variables: &[(&str, &str)]) -> (Self, Tracer, SharedProcessor) {
-        let (kept, variables) =
-            (Self::default(), Environment::from_iter(variables.iter().copied()));
+        let kept = Self::default();
+        let variables = Environment::from_iter(variables.iter().copied());
         let processor = BatchSpanProcessor::builder(kept.clone()).build();
         let (tracer, shared) = Tracer::start_into(&variables, processor);
         (kept, tracer, shared)

@@ -30,7 +30,8 @@ fn is_misspelled_level(word: &str) -> bool {
 fn has_one_typo(word: &[u8], level: &[u8]) -> bool {
     let same = |(a, b): &(&u8, &u8)| a == b;
     let before = word.iter().zip(level).take_while(same).count();
-    let (word, level) = (&word[before..], &level[before..]);
+    let word = &word[before..];
+    let level = &level[before..];
     let after = word.iter().rev().zip(level.iter().rev()).take_while(same).count();
     match (&word[..word.len() - after], &level[..level.len() - after]) {
         ([a, b], [c, d]) => (a, b) == (d, c),

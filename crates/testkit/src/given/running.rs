@@ -134,7 +134,8 @@ impl Given {
     }
 
     pub(crate) fn tx(&self) -> Tx {
-        let (id, views) = (self.message_id(), self.past.offset());
+        let id = self.message_id();
+        let views = self.past.offset();
         let past = Arc::new(self.past.clone());
         Tx::new(id, INCARNATION, self.now, views, self.context.clone(), past)
     }

@@ -51,10 +51,13 @@ pub(super) fn check(golden: &Golden) -> Vec<String> {
 
 /// Checks that the current types read every sample and field of the file.
 fn check_file(stored: &StoredEvents, types: &[EventType]) -> Vec<String> {
-    let (name, version, path) = (&*stored.file.event, stored.file.version, stored.path.display());
+    let name = &*stored.file.event;
+    let version = stored.file.version;
+    let path = stored.path.display();
     let what = format!("`{name}` version {version}");
     // Several samples may have the same fault.
-    let (mut found, mut unread_fields) = (BTreeSet::new(), BTreeMap::new());
+    let mut found = BTreeSet::new();
+    let mut unread_fields = BTreeMap::new();
     for payload in &stored.payloads {
         let event = recorded(name, version, payload);
         let types: Vec<_> = types.iter().filter(|ty| (ty.reads)(&event)).copied().collect();
@@ -68,7 +71,8 @@ fn check_file(stored: &StoredEvents, types: &[EventType]) -> Vec<String> {
         let errors = types.iter().filter_map(|ty| Some((ty, ty.reread(&event).err()?)));
         let before = found.len();
         found.extend(errors.map(|(ty, error)| {
-            let (ty_name, fix) = (ty.type_name, fix(ty, name, version));
+            let ty_name = ty.type_name;
+            let fix = fix(ty, name, version);
             format!("{what} cannot be read as `{ty_name}` any more: {error}. {fix}")
         }));
         if found.len() > before {
@@ -88,7 +92,8 @@ fn check_file(stored: &StoredEvents, types: &[EventType]) -> Vec<String> {
     let intended = &stored.file.unread;
     let lost = unread_fields.iter().filter(|(field, _)| !intended.contains(field));
     found.extend(lost.map(|(field, ty)| {
-        let (last, fix) = (field.rsplit('.').next().unwrap_or_default(), fix_lost(ty, name, version));
+        let last = field.rsplit('.').next().unwrap_or_default();
+let fix = fix_lost(ty, name, version);
         format!(
             "{what} was written with `{field}`, and nothing reads it now: {}. If it is not needed any more, add \
              `\"unread\": [\"{field}\"]` to {path}",
@@ -136,9 +141,10 @@ fn fix_lost(ty: &EventType, name: &str, version: u32) -> String {
         return "keep the field, since other applications use it".to_owned();
     }
     let alias = "`#[serde(alias = \"FIELD\")]` on the field that took its place";
-    match version < ty.version {
-        true => format!("{alias}, or a past schema of version {version}"),
-        false => format!("{alias}, or version {} and a past schema", version + 1),
+    if version < ty.version {
+        format!("{alias}, or a past schema of version {version}")
+    } else {
+        format!("{alias}, or version {} and a past schema", version + 1)
     }
 }
 
@@ -167,7 +173,8 @@ fn without_sample(golden: &Golden) -> Vec<String> {
         let has_sample = |ty: &EventType| golden.samples.iter().any(|sample| sample.ty.id == ty.id);
         let folded = golden.types.iter().filter(|ty| fold.events.contains(&ty.id));
         found.extend(folded.filter(|ty| !has_sample(ty)).map(|ty| {
-            let (name, rust) = (ty.part.name_of(ty.name), ty.type_name);
+            let name = ty.part.name_of(ty.name);
+            let rust = ty.type_name;
             let (verb, call) = match ty.part {
                 Part::Event => ("folds", format!("sample({rust} {{ … }})")),
                 Part::Message => ("has", format!("message({rust} {{ … }})")),
@@ -207,11 +214,10 @@ fn add_missing(
     let existing = files.iter().find(own).cloned();
     let is_new = existing.is_none();
     let mut file = existing.unwrap_or_else(|| new_file(&golden.dir, &name, version));
-    let (what, path) = (format!("`{name}` version {version}"), file.path.display().to_string());
-    let lacks = match is_new {
-        true => "has no file".to_owned(),
-        false => format!("has a form that {path} lacks"),
-    };
+    let what = format!("`{name}` version {version}");
+    let path = file.path.display().to_string();
+    let lacks =
+        if is_new { "has no file".to_owned() } else { format!("has a form that {path} lacks") };
     let ty = samples[0].ty;
     let fields_of = |payload: &[u8]| (ty.decode)(payload).map(|it| fields(&it)).unwrap_or_default();
     let known: BTreeSet<_> = stored.iter().flat_map(|it| fields_of(it)).collect();

@@ -87,7 +87,8 @@ struct Probe<'a> {
 impl<'a> Probe<'a> {
     /// None if the payload cannot be decoded without its type and encoded again.
     fn new(event: &'a RecordedEvent, ty: EventType) -> Option<Self> {
-        let (value, expected) = ((ty.decode)(&event.payload).ok()?, ty.reread(event).ok()?);
+        let value = (ty.decode)(&event.payload).ok()?;
+        let expected = ty.reread(event).ok()?;
         let probe = |encode| Self { event, ty, value: value.clone(), expected, encode };
         ty.encode.into_iter().map(probe).find(|probe| probe.is_same(&probe.value))
     }

@@ -33,7 +33,8 @@ impl EventType {
     }
 
     pub(super) fn reply<M: Request>() -> Self {
-        let (ty, reread) = (type_name::<M::Reply>(), reread::<M::Format, M::Reply>);
+        let ty = type_name::<M::Reply>();
+        let reread = reread::<M::Format, M::Reply>;
         Self {
             id: TypeId::of::<ReplyOf<M>>(),
             reads: |event| *event.name == Part::Reply.name_of(M::NAME),
@@ -42,7 +43,8 @@ impl EventType {
     }
 
     pub(super) fn rejection<M: Request>() -> Self {
-        let (ty, reread) = (type_name::<M::Error>(), reread::<M::Format, M::Error>);
+        let ty = type_name::<M::Error>();
+        let reread = reread::<M::Format, M::Error>;
         Self {
             id: TypeId::of::<RejectionOf<M>>(),
             reads: |event| *event.name == Part::Rejection.name_of(M::NAME),

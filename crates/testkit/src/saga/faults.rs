@@ -88,7 +88,8 @@ impl FaultSearch {
         if faults.len() == FAULTS_MAX {
             return;
         }
-        let (ObservedRun { mut steps, effects }, mut added) = (observed, Vec::new());
+        let ObservedRun { mut steps, effects } = observed;
+        let mut added = Vec::new();
         steps.retain(|step| self.known.insert(step.clone()));
         for step in &steps {
             added.extend(

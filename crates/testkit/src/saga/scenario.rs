@@ -67,13 +67,16 @@ impl Scenario {
     /// The context of the call, which returns when the saga first waits.
     pub(super) fn context(&self) -> Context {
         let mut context = self.given.context.clone();
-        (context.key, context.deadline) = (Some(KEY.into()), Some(MOMENT));
+        context.key = Some(KEY.into());
+        context.deadline = Some(MOMENT);
         context
     }
 
     /// Starts a node that has the given events.
     pub(super) async fn start(&self, builder: Builder) -> Result<RunningSaga, String> {
-        let (host, mut limits, given) = (VirtualHost::new(1), Limits::default(), &self.given);
+        let host = VirtualHost::new(1);
+        let mut limits = Limits::default();
+        let given = &self.given;
         // With a fixed build id, a replay that diverges from the recorded steps pauses the saga.
         host.set_build_id(1);
         host.set_wall(given.past.events().first().map_or(given.now(), |first| first.meta.at));

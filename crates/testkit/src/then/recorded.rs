@@ -92,7 +92,8 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         let recorded = &self.staged.events;
         let mut wrong = Vec::new();
         if recorded.len() != expected.0.len() {
-            let (expected, recorded) = (expected.0.len(), recorded.len());
+            let expected = expected.0.len();
+            let recorded = recorded.len();
             wrong.push(format!("expected {}, recorded {recorded}", count(expected)));
         }
         for (number, (written, recorded)) in (1..).zip(expected.0.iter().zip(recorded)) {
@@ -129,11 +130,13 @@ impl<R: fmt::Debug, E: DomainError> Then<R, E> {
         }
         let mut lines = Vec::new();
         if expected.stream != recorded.stream {
-            let (expected, recorded) = (&expected.stream, &recorded.stream);
+            let expected = &expected.stream;
+            let recorded = &recorded.stream;
             lines.push(format!("expected in {expected}, recorded in {recorded}"));
         }
         if expected.tags != recorded.tags {
-            let (expected, recorded) = (&expected.tags, &recorded.tags);
+            let expected = &expected.tags;
+            let recorded = &recorded.tags;
             lines.push(format!("expected the tags {expected:?}, recorded {recorded:?}"));
         }
         let unread = |event: &NewEvent| Value::Bytes(event.payload.to_vec());

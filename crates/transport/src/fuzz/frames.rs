@@ -57,7 +57,8 @@ pub(super) fn sent(
     choices: &mut Choices<'_>,
     kinds: &[FrameType],
 ) -> (FrameBatch<()>, Vec<ReceivedMessage>) {
-    let (mut batch, mut messages) = (FrameBatch::new(), Vec::new());
+    let mut batch = FrameBatch::new();
+    let mut messages = Vec::new();
     let mut lanes: [Option<PartlySent>; LANES] = [None, None, None];
     for number in 1.. {
         let is_over = choices.is_over() || number > 60;

@@ -74,7 +74,8 @@ fn hello(choices: &mut Choices<'_>) -> Vec<u8> {
         5 => hello.store = choices.bytes(20).to_vec().into(),
         6 => hello.nonce = choices.bytes(40).to_vec().into(),
         _ => {
-            (hello.secret, hello.local_secret) = (!choices.flip(), choices.flip());
+            hello.secret = !choices.flip();
+            hello.local_secret = choices.flip();
             hello.minor -= u32::from(choices.flip());
         }
     }

@@ -85,7 +85,8 @@ fn encoded(header: &Header, payload: &[u8]) -> Vec<u8> {
 /// Adds a response to one of the `requests`, or to none, in several fragments.
 fn add_response(choices: &mut Choices<'_>, requests: &[Request], sent: &mut Vec<Vec<u8>>) {
     let index = choices.below(requests.len());
-    let (mut number, mut topic) = (index as u64 + 1, requests[index].topic);
+    let mut number = index as u64 + 1;
+    let mut topic = requests[index].topic;
     match choices.byte() % 16 {
         1 => number = choices.number(),
         2 => number = requests.len() as u64 + 1,
@@ -117,7 +118,8 @@ fn sent(choices: &mut Choices<'_>, requests: &[Request]) -> Vec<u8> {
         sent.push(encoded(&Header::control(kind, choices.number()), choices.bytes(40)));
     }
     for _ in 0..changes.below(4) {
-        let (one, other) = (changes.below(sent.len()), changes.below(sent.len()));
+        let one = changes.below(sent.len());
+        let other = changes.below(sent.len());
         match changes.byte() % 4 {
             _ if sent.is_empty() => {}
             0 => sent.swap(one, other),
@@ -267,7 +269,8 @@ async fn run(
         Node::with(&net, TransportOptions { max_request: input.response_max(), ..options(1) });
     let to = address(2);
     let call = |it: &Request| node.call_within(&to, it.topic, it.payload.clone(), SECOND);
-    let (mut kept, mut cancelled) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut cancelled = Vec::new();
     for request in requests {
         let calls = if request.is_cancelled { &mut cancelled } else { &mut kept };
         calls.push(call(request));
@@ -287,10 +290,7 @@ async fn run(
             break;
         }
     }
-    let view = match input.stuck {
-        true => None,
-        false => Some(peer_view(&node, &mut framed).await),
-    };
+    let view = if input.stuck { None } else { Some(peer_view(&node, &mut framed).await) };
     drop(framed);
     let framed = accept(&listener).await;
     let again = node.call_within(&to, Topic::Raft, "again", SECOND);

@@ -17,8 +17,9 @@ fn frame(choices: &mut Choices<'_>) -> Frame {
         FrameType::Ping,
     ]);
     let topic = (kind != FrameType::Ping).then(|| *choices.one_of(&TOPICS));
-    let (last, maybe_executed, number) =
-        (choices.flip(), choices.byte() > 240, choices.below(3) as u64);
+    let last = choices.flip();
+    let maybe_executed = choices.byte() > 240;
+    let number = choices.below(3) as u64;
     let payload = Bytes::copy_from_slice(choices.bytes(120));
     Frame { header: Header { kind, topic, last, maybe_executed, number }, payload }
 }

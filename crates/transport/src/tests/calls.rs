@@ -32,7 +32,8 @@ async fn requests_of_a_lane_are_handled_in_the_order_of_the_calls() {
     let net = TestNetwork::default();
     // A small budget, so that most requests wait. Some are long.
     let options = TransportOptions { in_flight_bytes: 256 << 10, ..options(1) };
-    let (one, two) = (Node::with(&net, options), Node::start(&net, 2));
+    let one = Node::with(&net, options);
+    let two = Node::start(&net, 2);
     let calls = (0..1000_usize).map(|n| {
         let topic = [Topic::Append, Topic::Log, Topic::Raft, Topic::Application][n % 4];
         let mut request = format!("{n:04}").into_bytes();
@@ -96,7 +97,8 @@ async fn messages_of_any_length_arrive_unchanged() {
 async fn errors_tell_whether_the_request_may_have_been_executed() {
     let net = TestNetwork::default();
     let strict = TransportOptions { max_request: 1 << 20, ..options(2) };
-    let (one, two) = (Node::start(&net, 1), Node::with(&net, strict));
+    let one = Node::start(&net, 1);
+    let two = Node::with(&net, strict);
     let ask = |request: &'static str| one.call(&two, Topic::Application, request);
     assert_eq!(ask("fail").await, Err(PeerError::NotSent("requested by the test".to_owned())));
     assert!(matches!(ask("panic").await, Err(PeerError::Unknown(_))));
@@ -147,7 +149,8 @@ async fn requests_fail_until_a_handler_is_set() {
     let net = TestNetwork::default();
     let one = Node::start(&net, 1);
     let transport = crate::PeerTransport::new(one.host.clone(), options(2));
-    let (listener, listening) = (net.listen("node2:1"), transport.clone());
+    let listener = net.listen("node2:1");
+    let listening = transport.clone();
     drop(one.host.spawn("listen", Box::pin(async move { listening.listen(listener).await })));
     let early = one.call_within(&address(2), Topic::Membership, "x", SECOND).await;
     assert_eq!(early, Err(PeerError::NotSent("this node is starting".to_owned())));
@@ -200,7 +203,8 @@ async fn urgent_requests_overtake_those_that_wait_for_a_handler() {
 async fn unanswered_requests_are_limited_in_bytes() {
     let net = TestNetwork::default();
     let small = TransportOptions { in_flight_bytes: 1 << 20, ..options(1) };
-    let (one, two) = (Node::with(&net, small), Node::start(&net, 2));
+    let one = Node::with(&net, small);
+    let two = Node::start(&net, 2);
     one.wait_until_up(&two).await;
     let long = [&b"hold"[..], &[0; 16 << 10]].concat();
     let requests = (0..400).map(|n| if n < 200 { b"hold".to_vec() } else { long.clone() });
@@ -224,7 +228,8 @@ async fn unanswered_requests_are_limited_in_bytes() {
 async fn reading_pauses_while_too_many_requests_wait_for_a_handler() {
     let net = TestNetwork::default();
     let small = TransportOptions { in_flight_bytes: 64 << 10, ..options(2) };
-    let (one, two) = (Node::start(&net, 1), Node::with(&net, small));
+    let one = Node::start(&net, 1);
+    let two = Node::with(&net, small);
     one.wait_until_up(&two).await;
     let hold = (0..1024).map(|_| one.call_within(&two.address, Topic::Log, "hold", SECOND * 9));
     let more =

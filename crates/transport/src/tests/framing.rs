@@ -201,7 +201,8 @@ impl AsyncRead for ChunkedReader {
 fn read_all(bytes: Bytes, lengths: Vec<usize>) -> Vec<ReceivedMessage> {
     let read = async {
         let mut reader = FrameReader::new(ChunkedReader { bytes, lengths }, BytesMut::new());
-        let (mut reassembler, mut messages) = (Reassembler::new(1 << 20), Vec::new());
+        let mut reassembler = Reassembler::new(1 << 20);
+        let mut messages = Vec::new();
         while let Ok(frame) = reader.next().await {
             match reassembler.add(frame) {
                 Ok(message) => messages.extend(message),
@@ -225,7 +226,9 @@ fn write_all(messages: &[(usize, Vec<u8>)]) -> Bytes {
     for ((topic, payload), number) in messages.iter().zip(1..) {
         let halves = payload.split_at(payload.len() / 2);
         let chunks = [halves.0, halves.1].map(Bytes::copy_from_slice).to_vec().into();
-        let (kind, topic, permit) = (FrameType::Request, TOPICS[*topic], Arc::new(()));
+        let kind = FrameType::Request;
+        let topic = TOPICS[*topic];
+        let permit = Arc::new(());
         let maybe_executed = false;
         let message = OutgoingMessage { kind, topic, maybe_executed, number, chunks, permit };
         send_queue.push(number, message);

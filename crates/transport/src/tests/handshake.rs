@@ -78,7 +78,8 @@ async fn both_nodes_know_why_a_handshake_was_rejected() {
         for (dialler, acceptor) in [(other.clone(), options(1)), (options(1), other.clone())] {
             let (dialled, accepted) = run_handshake(dialler, acceptor).await;
             let dialled = dialled.expect_err("a rejection");
-            let (one, two) = (dialled.contains("rejects: "), accepted.contains("rejects: "));
+            let one = dialled.contains("rejects: ");
+            let two = accepted.contains("rejects: ");
             assert!(one != two, "only one node rejects: {dialled} / {accepted}");
             for error in [&dialled, &accepted] {
                 let is_expected = error.contains(why) || error.contains("has the name or id of");
@@ -129,7 +130,8 @@ async fn the_link_state_contains_the_reason_of_a_rejection() {
 
 /// Copies bytes between two streams, and records those of the first one.
 async fn tap(mut from: DuplexStream, mut to: DuplexStream, recorded: Arc<Mutex<Vec<u8>>>) {
-    let (mut there, mut back) = (vec![0; 4096], vec![0; 4096]);
+    let mut there = vec![0; 4096];
+    let mut back = vec![0; 4096];
     loop {
         tokio::select! {
             biased;

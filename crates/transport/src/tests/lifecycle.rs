@@ -24,7 +24,8 @@ async fn a_crash_is_detected_at_once_and_the_link_recovers_after_a_restart() {
     let (one, two) = connected_nodes(&net).await;
     let held = spawn_calls(vec![one.call(&two, Topic::Application, "hold")]);
     one.host.sleep(ms(5)).await;
-    let (address, crashed_at) = (two.address.clone(), one.host.now());
+    let address = two.address.clone();
+    let crashed_at = one.host.now();
     two.kill().await;
     assert_eq!(
         one.wait_until(&address, |state| *state != LinkState::Up(test_peer(2))).await,
@@ -55,7 +56,8 @@ async fn a_crash_is_detected_at_once_after_several_short_connections() {
         let again = one.call_within(&two.address, Topic::Application, "x", SECOND * 3);
         assert_eq!(again.await, Ok("x".into()));
     }
-    let (address, crashed_at) = (two.address.clone(), one.host.now());
+    let address = two.address.clone();
+    let crashed_at = one.host.now();
     two.kill().await;
     one.wait_until(&address, |state| *state == LinkState::Crashed).await;
     assert!(one.host.now() - crashed_at < ms(5), "{:?}", one.host.now() - crashed_at);
@@ -215,7 +217,8 @@ async fn a_closed_link_can_be_used_again() {
 async fn dropping_the_transport_ends_all_tasks() {
     let net = TestNetwork::default();
     let (one, two) = connected_nodes(&net).await;
-    let (host, address) = (one.host.clone(), one.address.clone());
+    let host = one.host.clone();
+    let address = one.address.clone();
     let call = one.call(&two, Topic::Application, "hold");
     host.sleep(ms(5)).await;
     // Otherwise the listening task would keep a clone.
@@ -341,7 +344,8 @@ fn a_seed_determines_the_whole_run() {
                 .collect();
             let calls = spawn_calls(calls);
             host.advance(ms(3)).await;
-            let (address, trace) = (two.address.clone(), one.host.inner.trace());
+            let address = two.address.clone();
+            let trace = one.host.inner.trace();
             two.kill().await;
             let results = calls.await;
             one.wait_until(&address, |state| *state == LinkState::Crashed).await;

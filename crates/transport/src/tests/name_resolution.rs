@@ -63,7 +63,8 @@ pub(crate) fn named_host(network: &SimNetwork, id: NodeId) -> Arc<VirtualHost> {
 async fn two_nodes(service: NameService) -> (SimNetwork, NamedNode, NamedNode) {
     let network = SimNetwork::new(1, Trace::new());
     network.set_name_service(service);
-    let (one, two) = (NamedNode::start(&network, 1).await, NamedNode::start(&network, 2).await);
+    let one = NamedNode::start(&network, 1).await;
+    let two = NamedNode::start(&network, 2).await;
     (network, one, two)
 }
 
@@ -118,7 +119,8 @@ async fn a_name_is_not_resolved_for_each_attempt() {
     let before = network.counts();
     one.host.sleep(SECOND * 60).await;
     let after = network.counts();
-    let (attempts, lookups) = (after.refused - before.refused, after.lookups - before.lookups);
+    let attempts = after.refused - before.refused;
+    let lookups = after.lookups - before.lookups;
     assert!(attempts > 50, "{attempts}");
     assert!((10..=13).contains(&lookups), "{lookups}");
 }

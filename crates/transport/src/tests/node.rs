@@ -65,11 +65,13 @@ impl Node {
         options: TransportOptions,
     ) -> Self {
         let host = TestHost { inner, network: network.clone() };
-        let (host, address) = (Arc::new(host), options.address.clone());
+        let host = Arc::new(host);
+        let address = options.address.clone();
         let transport = PeerTransport::new(Arc::clone(&host) as Arc<dyn Host>, options);
         let handler = Arc::new(TestHandler::default());
         transport.serve(Arc::clone(&handler) as Arc<dyn Serve>);
-        let (listener, listening) = (network.listen(&address), transport.clone());
+        let listener = network.listen(&address);
+        let listening = transport.clone();
         let listen = async move { listening.listen(listener).await };
         drop(host.spawn("listen", Box::pin(listen)));
         Self { transport, host, handler, address }
@@ -131,7 +133,8 @@ pub(crate) fn spawn_calls(
 }
 
 pub(crate) async fn connected_nodes(network: &TestNetwork) -> (Node, Node) {
-    let (one, two) = (Node::start(network, 1), Node::start(network, 2));
+    let one = Node::start(network, 1);
+    let two = Node::start(network, 2);
     one.wait_until_up(&two).await;
     two.wait_until_up(&one).await;
     (one, two)
@@ -164,7 +167,8 @@ impl Serve for TestHandler {
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, String>> {
         self.requests.lock().expect("no panic").push((topic, request.clone()));
-        let (gate, from) = (Arc::clone(&self.gate), from.clone());
+        let gate = Arc::clone(&self.gate);
+        let from = from.clone();
         if request.starts_with(b"panic now") {
             panic!("requested by the test");
         }

@@ -36,7 +36,8 @@ fn member(options: TransportOptions) -> TransportContext {
 /// Connects `dialler` to `acceptor`. The error is the reason of a rejection.
 async fn dial(dialler: &TransportContext, acceptor: &TransportContext) -> Result<(), String> {
     let (here, there) = tokio::io::duplex(64 << 10);
-    let (mut here, mut there) = (FramedStream::over(here), FramedStream::over(there));
+    let mut here = FramedStream::over(here);
+    let mut there = FramedStream::over(there);
     let dial = handshake(dialler, &mut here, ConnectionSide::Dialler);
     let accept = handshake(acceptor, &mut there, ConnectionSide::Acceptor);
     let (dialled, accepted) = tokio::join!(dial, accept);
@@ -75,7 +76,8 @@ async fn a_peer_without_a_proof_is_rejected() {
         (options(2), "node n2 proves no secret"),
         (old_build(2), "protocol 1.0 is too old"),
     ] {
-        let (client, one) = (context(client), member(of_user(1, OF_ANN)));
+        let client = context(client);
+        let one = member(of_user(1, OF_ANN));
         let why = dial(&client, &one).await.expect_err("a rejection");
         assert!(why.starts_with(&format!("the peer rejects: {expected}")), "{why}");
         let why = dial(&one, &client).await.expect_err("a rejection");
@@ -93,7 +95,8 @@ async fn a_member_with_the_oldest_protocol_connects() {
 #[tokio::test(start_paused = true)]
 async fn a_secret_can_be_configured_on_one_member_after_the_other_but_new_nodes_need_it() {
     let given = |id| TransportOptions { secret: secret(GIVEN), ..of_user(id, OF_ANN) };
-    let (one, two) = (member(given(1)), member(of_user(2, OF_ANN)));
+    let one = member(given(1));
+    let two = member(of_user(2, OF_ANN));
     assert_eq!((dial(&one, &two).await, dial(&two, &one).await), (Ok(()), Ok(())));
     let new = member(of_user(4, OF_ANN));
     for result in [dial(&new, &one).await, dial(&one, &new).await] {

@@ -71,7 +71,8 @@ mod tests {
     #[test]
     fn certificate_names_are_unique() {
         assert_eq!(certificate_name("order-cluster", "node1"), "catga://order-cluster/node/node1");
-        let (one, other) = (certificate_name("a/node/b", "c"), certificate_name("a", "b/node/c"));
+        let one = certificate_name("a/node/b", "c");
+        let other = certificate_name("a", "b/node/c");
         assert_eq!(one, "catga://a%2Fnode%2Fb/node/c");
         assert_ne!(one, other);
         assert_ne!(certificate_name("a%2F", "b"), certificate_name("a/", "b"));

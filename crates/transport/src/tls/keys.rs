@@ -66,7 +66,8 @@ impl TlsKeys {
         let valid = verifiers.validity(&parts, tls);
         let ParsedFiles { chain, key, .. } = parts;
         let key = CertifiedKey::from_der(chain, key, &provider).map_err(|error| {
-            let (key, certificate) = (tls.key.display(), tls.certificate.display());
+            let key = tls.key.display();
+            let certificate = tls.certificate.display();
             match error {
                 Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
                     format!("the key in {key} does not belong to the certificate in {certificate}")
@@ -98,7 +99,8 @@ fn roots(parts: &ParsedFiles, tls: &Tls) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for (index, ca) in parts.cas.iter().enumerate() {
         roots.add(ca.clone()).map_err(|error| {
-            let (number, file) = (index + 1, tls.ca.display());
+            let number = index + 1;
+            let file = tls.ca.display();
             format!("certificate {number} in {file} is not a CA certificate: {error}")
         })?;
     }
@@ -131,11 +133,13 @@ impl Verifiers {
     /// Checks that peers with the same CAs accept this node's certificate at both ends.
     fn check(&self, parts: &ParsedFiles, tls: &Tls) -> Result<(), String> {
         let now = self.clock.now();
-        let (own, intermediates) = (&parts.chain[0], &parts.chain[1..]);
+        let own = &parts.chain[0];
+        let intermediates = &parts.chain[1..];
         let dialled = self.verify_server(parts, now);
         let accepted = self.acceptor.verify_client_cert(own, intermediates, now).map(|_| ());
         dialled.and(accepted).map_err(|error| {
-            let (certificate, ca) = (tls.certificate.display(), tls.ca.display());
+            let certificate = tls.certificate.display();
+            let ca = tls.ca.display();
             let why = describe_certificate_error(&error);
             format!(
                 "peers with the CAs in {ca} would reject the certificate in {certificate}: {why}"
@@ -144,7 +148,8 @@ impl Verifiers {
     }
 
     fn verify_server(&self, parts: &ParsedFiles, now: UnixTime) -> Result<(), Error> {
-        let (own, intermediates) = (&parts.chain[0], &parts.chain[1..]);
+        let own = &parts.chain[0];
+        let intermediates = &parts.chain[1..];
         let name = unused_server_name();
         self.dialler.verify_server_cert(own, intermediates, &name, &[], now).map(|_| ())
     }
@@ -172,7 +177,8 @@ impl Verifiers {
 
     fn configs(&self, key: CertifiedKey) -> Result<(Arc<ClientConfig>, Arc<ServerConfig>), Error> {
         let key = Arc::new(SingleCertAndKey::from(key));
-        let (provider, clock) = (&self.provider, &self.clock);
+        let provider = &self.provider;
+        let clock = &self.clock;
         let client = ClientConfig::builder_with_details(provider.clone(), clock.clone());
         let client = client.with_protocol_versions(&[&TLS13])?;
         let client = client.dangerous().with_custom_certificate_verifier(self.dialler.clone());

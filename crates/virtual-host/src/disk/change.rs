@@ -114,7 +114,8 @@ impl fmt::Display for DiskChange {
             Self::Content(file, ContentChange::Write { at, data }) => {
                 let mut hasher = DefaultHasher::new();
                 hasher.write(data);
-                let (len, hash) = (data.len(), hasher.finish());
+                let len = data.len();
+                let hash = hasher.finish();
                 write!(f, "write #{file} {at}+{len} {hash:016x}")
             }
             Self::Content(file, ContentChange::SetLen(len)) => write!(f, "set-len #{file} {len}"),

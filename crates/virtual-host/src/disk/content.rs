@@ -158,7 +158,8 @@ mod tests {
     fn a_content_behaves_like_a_vector() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..50 {
-            let (mut content, mut plain) = (Content::default(), Vec::<u8>::new());
+            let mut content = Content::default();
+            let mut plain = Vec::<u8>::new();
             for step in 0..100 {
                 let at = random.usize(..20_000);
                 match random.u8(..5) {

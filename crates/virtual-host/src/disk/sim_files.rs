@@ -88,7 +88,8 @@ impl Files for SimDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        let (from, to) = (absolute(from), absolute(to));
+        let from = absolute(from);
+        let to = absolute(to);
         let mut inner = self.inner.lock();
         inner.check_fault(Call::Rename, &from)?;
         inner.check_writable()?;

@@ -44,7 +44,8 @@ impl DiskInner {
         target: SyncTarget,
         error: Option<io::Error>,
     ) -> SyncHandle<'a> {
-        let (least, most) = (self.sync_time.start(), self.sync_time.end());
+        let least = self.sync_time.start();
+        let most = self.sync_time.end();
         let nanos = |time: &Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let duration = self.random.u64(nanos(least)..=nanos(most).max(nanos(least)));
         let duration = Duration::from_nanos(duration);

@@ -87,7 +87,8 @@ impl NetworkState {
     /// Delivers the request or the response.
     pub(super) fn step_attempt(&mut self, number: u64) {
         let Some(attempt) = self.attempts.get(&number) else { return };
-        let (from, to) = (attempt.from, attempt.to);
+        let from = attempt.from;
+        let to = attempt.to;
         match attempt.step {
             Step::Requested if !self.is_open(from.0, to.0) => self.hold_attempt(number),
             Step::Requested => {
@@ -129,7 +130,8 @@ impl NetworkState {
     /// Retransmits the requests of attempts that were held in one of these directions.
     pub(super) fn release_attempts(&mut self, is_meant: impl Fn(MachineId, MachineId) -> bool) {
         let held = self.attempts.iter().filter(|(_, attempt)| {
-            let (from, to) = (attempt.from.0, attempt.to.0);
+            let from = attempt.from.0;
+            let to = attempt.to.0;
             matches!(attempt.step, Step::HeldBack) && (is_meant(from, to) || is_meant(to, from))
         });
         let held: Vec<_> = held.map(|(n, attempt)| (*n, attempt.from.0, attempt.to.0)).collect();
@@ -144,7 +146,8 @@ impl NetworkState {
     fn connected(&mut self, from: (MachineId, u16), to: (MachineId, u16), listener: u64) -> Socket {
         let connection = self.next_id();
         self.counts.connects += 1;
-        let (source, target) = (&self.machines[from.0].name, &self.machines[to.0].name);
+        let source = &self.machines[from.0].name;
+        let target = &self.machines[to.0].name;
         self.note(format_args!("connect #{connection} {source}:{} {target}:{}", from.1, to.1));
         self.connections.insert(connection, Connection::new(from, to));
         self.send(connection, Side::Caller, Payload::Established { listener });
@@ -154,7 +157,8 @@ impl NetworkState {
     fn refused(&mut self, from: (MachineId, u16), to: (MachineId, u16)) -> io::Error {
         self.machines[from.0].release_port(from.1);
         self.counts.refused += 1;
-        let (source, target) = (&self.machines[from.0].name, &self.machines[to.0].name);
+        let source = &self.machines[from.0].name;
+        let target = &self.machines[to.0].name;
         self.note(format_args!("refused {source}:{} {target}:{}", from.1, to.1));
         let what = format!(
             "no process listens on {target}:{} ({})",

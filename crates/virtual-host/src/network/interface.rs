@@ -40,7 +40,8 @@ impl NetworkInterface {
         &self,
         mut address: SocketAddr,
     ) -> impl Future<Output = io::Result<Listener>> + Send + use<> {
-        let (network, process) = (self.network.clone(), self.process());
+        let network = self.network.clone();
+        let process = self.process();
         async move {
             let (port, id) = network.with(|net| {
                 process.check(net)?;
@@ -57,7 +58,8 @@ impl NetworkInterface {
         &self,
         address: &str,
     ) -> impl Future<Output = io::Result<Connection>> + Send + use<> {
-        let (network, process) = (self.network.clone(), self.process());
+        let network = self.network.clone();
+        let process = self.process();
         let address = address.to_owned();
         async move {
             let mut refused = None;
@@ -76,7 +78,8 @@ impl NetworkInterface {
         &self,
         address: &str,
     ) -> impl Future<Output = io::Result<Vec<String>>> + Send + use<> {
-        let (network, process) = (self.network.clone(), self.process());
+        let network = self.network.clone();
+        let process = self.process();
         let address = address.to_owned();
         async move {
             let found = look_up(&network, process, &address).await?;

@@ -40,7 +40,8 @@ impl Accept for SimListener {
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        let (machine, port) = (self.machine, self.address.port());
+        let machine = self.machine;
+        let port = self.address.port();
         self.network.with(|net| net.stop_listening(machine, port, self.id));
     }
 }

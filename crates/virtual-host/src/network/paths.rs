@@ -79,7 +79,8 @@ impl Paths {
 
     fn draw(&mut self, range: &RangeInclusive<Duration>) -> Duration {
         let nanos = |time: &Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        let (least, most) = (nanos(range.start()), nanos(range.end()));
+        let least = nanos(range.start());
+        let most = nanos(range.end());
         Duration::from_nanos(self.random.u64(least..=most.max(least)))
     }
 }

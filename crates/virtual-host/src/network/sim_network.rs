@@ -73,7 +73,8 @@ impl SimNetwork {
     /// If there are no such machines.
     #[track_caller]
     pub fn set_latency_between(&self, from: &str, to: &str, range: RangeInclusive<Duration>) {
-        let (from, to) = (self.machine(from), self.machine(to));
+        let from = self.machine(from);
+        let to = self.machine(to);
         self.with(|net| net.paths.set_latency(from, to, range));
     }
 
@@ -121,7 +122,8 @@ impl SimNetwork {
     /// If there are no such machines.
     #[track_caller]
     pub fn reset(&self, a: &str, b: &str) {
-        let (a, b) = (self.machine(a), self.machine(b));
+        let a = self.machine(a);
+        let b = self.machine(b);
         self.with(|net| {
             let between = net
                 .connections
@@ -165,8 +167,10 @@ impl SimNetwork {
         self.with(|net| {
             let it = &mut net.machines[machine];
             assert!(!it.is_up, "only a machine without power can move");
-            let (former, ip) = (it.ip, net.addresses.exchange(it.ip));
-            (it.former_ip, it.ip) = (Some(former), ip);
+            let former = it.ip;
+            let ip = net.addresses.exchange(it.ip);
+            it.former_ip = Some(former);
+            it.ip = ip;
             net.counts.moves += 1;
             net.note(format_args!("{name} moves from {former} to {ip}"));
         });
@@ -204,7 +208,8 @@ impl SimNetwork {
 
     /// Starts the task that processes the events when they are due. It ends with the network.
     pub(super) fn spawn_event_loop(&self) {
-        let (weak, mut sleep) = (Arc::downgrade(&self.net), Box::pin(sleep_until(Instant::now())));
+        let weak = Arc::downgrade(&self.net);
+        let mut sleep = Box::pin(sleep_until(Instant::now()));
         tokio::spawn(poll_fn(move |cx| {
             while let Some(net) = weak.upgrade() {
                 let next = Self { net }.with(|net| net.run_due(cx.waker()));
@@ -220,7 +225,8 @@ impl SimNetwork {
         self.with(|net| {
             if net.paths.set_cut(from, to, true) {
                 net.counts.cuts += 1;
-                let (from, to) = (&net.machines[from].name, &net.machines[to].name);
+                let from = &net.machines[from].name;
+                let to = &net.machines[to].name;
                 net.note(format_args!("cut {from} {to}"));
             }
         });
@@ -231,7 +237,8 @@ impl SimNetwork {
             for &(from, to) in directions {
                 if net.paths.set_cut(from, to, false) {
                     net.counts.heals += 1;
-                    let (from, to) = (&net.machines[from].name, &net.machines[to].name);
+                    let from = &net.machines[from].name;
+                    let to = &net.machines[to].name;
                     net.note(format_args!("heal {from} {to}"));
                 }
             }

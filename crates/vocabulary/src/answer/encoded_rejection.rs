@@ -67,7 +67,8 @@ impl EncodedRejection {
     /// as they are, since no generic value holds all that a format can.
     fn renamed<F: Format, E: DomainError>(&self, former: &str, name: &str) -> Option<E> {
         let replaced = |encode: fn(&str) -> Option<Bytes>| {
-            let (former, name) = (encode(former)?, encode(name)?);
+            let former = encode(former)?;
+            let name = encode(name)?;
             let (before, rest) =
                 self.payload.split_at(memchr::memmem::find(&self.payload, &former)?);
             F::decode_stored(&[before, &name[..], &rest[former.len()..]].concat()).ok()

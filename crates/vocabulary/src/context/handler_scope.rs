@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn nothing_passes_outwards_also_after_a_panic() {
-        let (mut outer, mut inner) = (HandlerScope::default(), HandlerScope::default());
+        let mut outer = HandlerScope::default();
+        let mut inner = HandlerScope::default();
         let polled: Poll<Answer<()>> =
             outer.poll("outer", || inner.poll("inner", || panic!("at {:?}", CallSite::current())));
         let Poll::Ready(Err(Failure::Fault(fault))) = polled else { panic!("{polled:?}") };

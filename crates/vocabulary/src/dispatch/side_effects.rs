@@ -62,7 +62,8 @@ impl<F: Future> Future for SideEffects<F> {
 
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let (this, before) = (self.project(), COUNT.get());
+        let this = self.project();
+        let before = COUNT.get();
         let polled = this.future.poll(cx);
         *this.effects = this.effects.wrapping_add(COUNT.get().wrapping_sub(before));
         polled.map(|output| (output, *this.effects))

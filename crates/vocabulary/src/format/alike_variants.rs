@@ -86,7 +86,8 @@ impl Search {
     fn explore(&mut self, mut value: Sample, floor: usize) -> Option<AlikeVariants> {
         while self.places < PLACES_MAX && value.depth() <= DEPTH_MAX {
             self.places += 1;
-            let (reading, depth) = ((self.read)(&value), value.depth());
+            let reading = (self.read)(&value);
+            let depth = value.depth();
             if pair::has_alike(self.read, &value, &reading, floor) {
                 return Some(AlikeVariants { path: value.path(), within: reading.buffered });
             }
@@ -109,7 +110,8 @@ impl Search {
 
     /// What to explore in place of the hole, each with its floor.
     fn parts(&mut self, value: &Sample, reading: &Reading, floor: usize) -> Vec<(Sample, usize)> {
-        let (depth, names) = (value.depth(), value.names());
+        let depth = value.depth();
+        let names = value.names();
         let name = names.iter().copied().rfind(|it| *it != ANY_KEY).unwrap_or(ANY_KEY);
         let collections = names.iter().rev().take_while(|it| **it == ANY_KEY).count();
         let mut parts = Vec::new();

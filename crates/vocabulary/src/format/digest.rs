@@ -90,7 +90,8 @@ impl<'de> Visitor<'de> for DigestVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<u64, A::Error> {
-        let (mut sum, mut count) = (0_u64, 0_u64);
+        let mut sum = 0_u64;
+        let mut count = 0_u64;
         while let Some(Digest(item)) = items.next_element()? {
             sum = sum.wrapping_add(mix(item, LIST));
             count += 1;
@@ -99,7 +100,8 @@ impl<'de> Visitor<'de> for DigestVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<u64, A::Error> {
-        let (mut sum, mut count) = (0_u64, 0_u64);
+        let mut sum = 0_u64;
+        let mut count = 0_u64;
         while let Some((Digest(key), Digest(value))) = entries.next_entry()? {
             sum = sum.wrapping_add(mix(mix(key, value), MAP));
             count += 1;

@@ -34,7 +34,8 @@ impl FieldFaults {
     /// ```
     #[cold]
     pub fn add(&mut self, field: impl Into<String>, what: impl Into<String>) {
-        let (field, what) = (field.into(), what.into());
+        let field = field.into();
+        let what = what.into();
         self.0.push(FieldFault { field, what });
     }
 

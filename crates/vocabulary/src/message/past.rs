@@ -166,7 +166,8 @@ pub const fn check_folded_names(mut names: &[&str]) {
 
 /// A const `==` for text.
 const fn is_same(one: &str, other: &str) -> bool {
-    let (one, other) = (one.as_bytes(), other.as_bytes());
+    let one = one.as_bytes();
+    let other = other.as_bytes();
     let mut at = 0;
     while at < one.len() && at < other.len() && one[at] == other[at] {
         at += 1;
@@ -176,7 +177,8 @@ const fn is_same(one: &str, other: &str) -> bool {
 
 /// Counts the names in `lists`.
 pub const fn count_names(lists: &[&[&'static str]]) -> usize {
-    let (mut count, mut list) = (0, 0);
+    let mut count = 0;
+    let mut list = 0;
     while list < lists.len() {
         count += lists[list].len();
         list += 1;
@@ -187,12 +189,14 @@ pub const fn count_names(lists: &[&[&'static str]]) -> usize {
 /// Concatenates the names in `lists`. `COUNT` is their total number.
 pub const fn join_names<const COUNT: usize>(lists: &[&[&'static str]]) -> [&'static str; COUNT] {
     let mut names = [""; COUNT];
-    let (mut next, mut list) = (0, 0);
+    let mut next = 0;
+    let mut list = 0;
     while list < lists.len() {
         let mut at = 0;
         while at < lists[list].len() {
             names[next] = lists[list][at];
-            (next, at) = (next + 1, at + 1);
+            next = next + 1;
+            at = at + 1;
         }
         list += 1;
     }

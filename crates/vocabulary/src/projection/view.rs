@@ -217,9 +217,10 @@ impl<P: Projection> ViewCell<P> {
         while !(self.is_stalled.load(Ordering::Relaxed) && self.is_folding.load(Ordering::Relaxed))
         {
             // A nested read passes a waiting fold, which may wait for the outer read. Other reads must not starve it.
-            let state = match IS_READING.get() {
-                true => self.state.try_read_recursive_for(FOLD_WAIT),
-                false => self.state.try_read_for(FOLD_WAIT),
+            let state = if IS_READING.get() {
+                self.state.try_read_recursive_for(FOLD_WAIT)
+            } else {
+                self.state.try_read_for(FOLD_WAIT)
             };
             if state.is_some() {
                 return state;

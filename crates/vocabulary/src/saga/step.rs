@@ -60,7 +60,8 @@ impl<'s, T> Step<'s, T> {
         request: Result<StepRequest, String>,
         decode: fn(StepResult) -> Result<T, String>,
     ) -> Self {
-        let (request, label) = (Some(request.map(Box::new)), String::new());
+        let request = Some(request.map(Box::new));
+        let label = String::new();
         Self { untyped: UntypedStep { link, request, id: None, label, call: None }, decode }
     }
 
@@ -231,7 +232,8 @@ impl UntypedStep<'_> {
             state.open.remove(&id);
             state.succeeded.extend(result.is_success().then_some(id));
             drop(state);
-            (self.id, self.call) = (None, None);
+            self.id = None;
+            self.call = None;
             return Some(result);
         }
         open.waker = Some(cx.waker().clone());

@@ -52,7 +52,8 @@ pub async fn table_suite(harness: &TableHarness<'_>) {
 /// When the database does not.
 pub async fn statement_suite(harness: &TableHarness<'_>) {
     let mut place = TablePlace::new("statements", 1, 0xabc, SCHEMA);
-    (place.dir, place.statement_timeout) = (harness.dir.clone(), Duration::from_millis(500));
+    place.dir = harness.dir.clone();
+    place.statement_timeout = Duration::from_millis(500);
     let store = harness.backend.open(place).await.expect("opened");
     store.prepare("delete from sales where sku = $1").await.expect("valid");
     let unknown = store.prepare("update sales set day = $1").await;
@@ -99,7 +100,8 @@ async fn table_1_rows_and_position_are_one_transaction(harness: &TableHarness<'_
 }
 
 async fn table_2_of_two_writers_at_one_position_one_commits(harness: &TableHarness<'_>) {
-    let (one, other) = (harness.open("rule-2").await, harness.open("rule-2").await);
+    let one = harness.open("rule-2").await;
+    let other = harness.open("rule-2").await;
     write(&*one, 0, 5, &sold("tea")).await.expect("written");
     assert_eq!(write(&*other, 0, 5, &sold("tea")).await, Err(TableError::Fenced));
     write(&*other, 5, 6, &sold("milk")).await.expect("it goes on from there");
@@ -188,7 +190,8 @@ async fn each_value_is_read_as_it_was_written(harness: &TableHarness<'_>) {
     let schema = "create table entries (flag boolean, number bigint, share double precision, \
                   words text, raw bytea, id uuid, at timestamptz, missing text)";
     let store = harness.open_version("values", 1, schema).await.expect("opened");
-    let (id, at) = (Uuid::from_u128(7), Timestamp::from_millis(1_795_253_400_120));
+    let id = Uuid::from_u128(7);
+    let at = Timestamp::from_millis(1_795_253_400_120);
     let insert = rows!(
         "insert into entries values ($1, $2, $3, $4, $5, $6, $7, $8)",
         true,
@@ -202,7 +205,8 @@ async fn each_value_is_read_as_it_was_written(harness: &TableHarness<'_>) {
     );
     write(&*store, 0, 1, &insert).await.expect("written");
     let found = query(&*store, "select * from entries", Vec::new()).await.expect("read");
-    let (raw, words) = (vec![0u8, 255], "it's ü".to_owned());
+    let raw = vec![0u8, 255];
+    let words = "it's ü".to_owned();
     let expected = (true, i64::MIN, 0.1, words, raw, id, at, None::<String>);
     assert_eq!(found.read(), Ok(vec![expected]));
     let by_value = "select count(*) from entries where id = $1 and at = $2 and flag = $3";

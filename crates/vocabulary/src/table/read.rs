@@ -227,7 +227,8 @@ mod tests {
         let id = Uuid::from_u128(7);
         let at = Timestamp::from_millis(1_795_253_400_120);
         // As SQLite returns them.
-        let (id_text, at_text) = (id.to_string(), at.to_string());
+        let id_text = id.to_string();
+        let at_text = at.to_string();
         let row: [&dyn ToSqlValue; 9] =
             [&1, &id_text, &250, &3, &None::<u8>, &"closed", &at_text, &vec![1u8, 2], &"ignored"];
         let order = Order {

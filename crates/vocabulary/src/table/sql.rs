@@ -35,7 +35,8 @@ pub(super) fn check_query(sql: &str, values: usize) -> Result<(), &'static str> 
 /// Returns a hash of `schema` that does not depend on comments, blanks and line ends.
 pub(super) fn schema_hash(schema: &str) -> u64 {
     let bytes = schema.as_bytes();
-    let (mut text, mut at) = (Vec::with_capacity(bytes.len()), 0);
+    let mut text = Vec::with_capacity(bytes.len());
+    let mut at = 0;
     while at < bytes.len() {
         let end = skip(bytes, at);
         if end == at {
@@ -56,7 +57,8 @@ pub(super) fn schema_hash(schema: &str) -> u64 {
 
 const fn check_values(sql: &str, values: usize) -> Result<(), &'static str> {
     let bytes = sql.as_bytes();
-    let (mut at, mut has_ended) = (0, false);
+    let mut at = 0;
+    let mut has_ended = false;
     while at < bytes.len() {
         let end = skip(bytes, at);
         if end > at {

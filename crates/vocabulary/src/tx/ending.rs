@@ -109,7 +109,8 @@ impl<A: Aggregate> Loaded<A> {
     where
         A: Folds<E> + PartialEq,
     {
-        let (before, stream) = (Arc::clone(&self.state), self.stream.clone());
+        let before = Arc::clone(&self.state);
+        let stream = self.stream.clone();
         let refused = |why: &str| {
             Fault::internal(format!(
                 "event `{}` cannot begin stream {stream} again: {why}",
@@ -140,13 +141,16 @@ impl<A: Aggregate> Loaded<A> {
         let version = self.version + 1;
         let (state, bytes) =
             self.shared.append_to(&self.stream, state, version, self.shared.new_event(event)?)?;
-        (self.state, self.version, self.bytes) = (Arc::new(state), version, bytes);
+        self.state = Arc::new(state);
+        self.version = version;
+        self.bytes = bytes;
         let mut staged = self.shared.staged();
         let known = staged.streams.entry(&self.stream);
         known.has_ended = boundary == Boundary::End;
         let last = known.last_run.end - 1;
         staged.events[last].tags.push(boundary.tag());
-        let (stream, forget_after) = (self.stream.clone(), A::FORGET_AFTER);
+        let stream = self.stream.clone();
+        let forget_after = A::FORGET_AFTER;
         staged.boundaries.push(StagedBoundary { stream, boundary, version, forget_after });
         Ok(())
     }

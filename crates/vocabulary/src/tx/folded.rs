@@ -21,7 +21,9 @@ impl<A: Aggregate> Folded<A> {
 
     pub(super) fn into_loaded(self, stream: &StreamName, tx: &Arc<TxState>) -> Option<Loaded<A>> {
         let Self { state, version, bytes } = self;
-        let (state, stream, shared) = (state?, stream.clone(), Arc::clone(tx));
+        let state = state?;
+        let stream = stream.clone();
+        let shared = Arc::clone(tx);
         Some(Loaded { state, former: None, version, bytes, stream, shared })
     }
 }

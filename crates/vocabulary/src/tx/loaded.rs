@@ -77,7 +77,8 @@ impl<A: Aggregate> Loaded<A> {
         let version = self.version + 1;
         let (state, bytes) =
             self.shared.append_to(&self.stream, state, version, self.shared.new_event(&event)?)?;
-        (self.state, self.version) = (Arc::new(state), version);
+        self.state = Arc::new(state);
+        self.version = version;
         self.bytes += bytes;
         self.stage_state();
         Ok(())

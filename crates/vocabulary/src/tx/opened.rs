@@ -46,7 +46,8 @@ impl<A: Aggregate> Opened<A> {
         let loaded = match self.loaded {
             // The transaction may have begun the stream since it was opened.
             None => {
-                let (stream, shared) = (&self.stream, &self.shared);
+                let stream = &self.stream;
+                let shared = &self.shared;
                 let folded = shared.fold_staged(&shared.staged(), stream, Folded::ABSENT)?;
                 folded.into_loaded(stream, shared)
             }

@@ -244,7 +244,8 @@ impl<A: Aggregate> RecordedAggregate<A> {
         let known = self.version;
         for event in events.iter().skip_while(|event| event.meta.version <= known) {
             if event.boundary() == Some(Boundary::BeginAgain) {
-                (state, self.bytes) = (None, 0);
+                state = None;
+                self.bytes = 0;
             } else if event.meta.version > self.version + 1 {
                 let message = format!(
                     "cannot fold stream {stream}: it lacks the versions {} to {}",

@@ -26,8 +26,10 @@ pub(super) async fn run(
     let config =
         settings::load(&application, &loader, application.variables(options.with_parent)).config?;
     application.loader = application.loader.section::<Section>("shards");
-    let (mut section, given) = (config.section::<Section>("shards")?, config.framework());
-    let (count, own) = (flags.shards.or(section.count), flags.shard.or(section.own));
+    let mut section = config.section::<Section>("shards")?;
+    let given = config.framework();
+    let count = flags.shards.or(section.count);
+    let own = flags.shard.or(section.own);
     let shards = (sharding.shards)(count.unwrap_or(1));
     application.shards = Some(shards.clone());
     match (own, options.command()) {
@@ -41,7 +43,8 @@ pub(super) async fn run(
     // The parent of all shards checks the settings as shard 0 will.
     let shard = choose(&names, count, own.unwrap_or(0))?;
     let parent = given.node.data_dir.get()?.unwrap_or_else(|| application.default_dir.clone());
-    let (layout, dir) = (options.layout_mut(), parent.join(&shard.name));
+    let layout = options.layout_mut();
+    let dir = parent.join(&shard.name);
     let local = LocalShards { names, parent, first_port: layout.port, nodes: layout.count() };
     // A certificate names its cluster.
     layout.tls.iter_mut().for_each(|dir| dir.push(&shard.name));

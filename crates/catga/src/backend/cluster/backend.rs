@@ -74,9 +74,10 @@ impl Backend for Cluster {
             }
             let listening = self.listening(&own);
             if self.lacks_authentication() && !listening.is_on_one_machine_with(&members) {
-                let why = match listening.address.ip().is_loopback() {
-                    true => "members are on other machines".to_owned(),
-                    false => format!("other machines reach this node at {}", listening.address),
+                let why = if listening.address.ip().is_loopback() {
+                    "members are on other machines".to_owned()
+                } else {
+                    format!("other machines reach this node at {}", listening.address)
                 };
                 faults.push(missing_option(
                     "secret",
@@ -101,7 +102,8 @@ impl Backend for Cluster {
                 &error.to_string(),
             ));
         }
-        let (election, heartbeat) = (self.election_timeout, self.heartbeat_interval);
+        let election = self.election_timeout;
+        let heartbeat = self.heartbeat_interval;
         if heartbeat < Duration::from_millis(1)
             || heartbeat.saturating_mul(HEARTBEATS_PER_ELECTION) > election
         {

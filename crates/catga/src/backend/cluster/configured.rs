@@ -13,7 +13,8 @@ impl Cluster {
         config: &Config,
         name: &mut Option<NodeName>,
     ) -> crate::Result<Self> {
-        let (settings, section) = (config.framework(), &config.framework().cluster);
+        let settings = config.framework();
+        let section = &config.framework().cluster;
         let new = || Self { data, ..Self::new(section.id.built_in(), [""; 0]) };
         let mut cluster = former.unwrap_or_else(new);
         let by_position = cluster.name_by_position().filter(|_| cluster.name.is_none());

@@ -16,7 +16,8 @@ impl Cluster {
     /// loopback interface if its address is a loopback address, and on all interfaces otherwise.
     #[must_use]
     pub fn listen(mut self, address: SocketAddr) -> Self {
-        (self.listen, self.has_listen_ip) = (Some(address), true);
+        self.listen = Some(address);
+        self.has_listen_ip = true;
         self
     }
 
@@ -34,7 +35,8 @@ impl Cluster {
     /// `::1`. The start fails if the members reach the node at another address of this machine.
     #[must_use]
     pub fn listen_on_loopback(mut self, port: u16) -> Self {
-        (self.listen, self.has_listen_ip) = (Some((Ipv4Addr::LOCALHOST, port).into()), false);
+        self.listen = Some((Ipv4Addr::LOCALHOST, port).into());
+        self.has_listen_ip = false;
         self
     }
 
@@ -91,9 +93,10 @@ impl ListenAddress {
         let is_shared = members.iter().any(|member| {
             member != own && member.port() == address.port() && member.loopback().is_some()
         });
-        let listener = match is_shared || is_configured && address.ip().is_loopback() {
-            true => host.listen(address).await,
-            false => listen_with_localhost(host, address).await,
+        let listener = if is_shared || is_configured && address.ip().is_loopback() {
+            host.listen(address).await
+        } else {
+            listen_with_localhost(host, address).await
         };
         let listener = listener.map_err(|error| fault(bind_error(address, &error)))?;
         this.check_reached(host, own, &reached_at).await.map_err(fault)?;
@@ -217,7 +220,8 @@ mod tests {
             ("[fd00::1]:5001", "127.0.0.1:5001", "[::]:5001"),
             ("10.0.0.1:5001", "127.0.0.1:5001", "0.0.0.0:5001"),
         ] {
-            let (cluster, own) = (Cluster::new("c", [own]), MemberAddress::parse(own));
+            let cluster = Cluster::new("c", [own]);
+            let own = MemberAddress::parse(own);
             let at = |cluster: Cluster| {
                 cluster.listening(own.as_ref().expect("an address")).address.to_string()
             };

@@ -50,8 +50,8 @@ pub(crate) fn transport_options(
     options.secret = Some(secret);
     options.upgrade = USES_HTTP_UPGRADE;
     options.max_request = MESSAGE_BYTES_MAX;
-    (options.keepalive_interval, options.keepalive_timeout) =
-        (KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT);
+    options.keepalive_interval = KEEPALIVE_INTERVAL;
+    options.keepalive_timeout = KEEPALIVE_TIMEOUT;
     options
 }
 
@@ -62,7 +62,8 @@ pub(super) fn with_tls(
     (app, name): (&str, &NodeName),
     credentials: Arc<Credentials>,
 ) -> TransportOptions {
-    (options.cluster, options.me.name) = (app.to_owned(), name.clone());
+    options.cluster = app.to_owned();
+    options.me.name = name.clone();
     options.with_tls(credentials)
 }
 
@@ -110,8 +111,8 @@ impl LinkCourier {
         within: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let is_serving = self.registration.lock().is_some();
-        let (host, handler) =
-            (self.host.clone(), self.handler.get().filter(|_| is_serving).cloned());
+        let host = self.host.clone();
+        let handler = self.handler.get().filter(|_| is_serving).cloned();
         Box::pin(async move {
             let response = timeout(&*host, within, handler.ok_or(CallError::Gone)?.handle(request));
             response.await.map_err(|elapsed| CallError::Unknown(elapsed.to_string()))
@@ -138,7 +139,8 @@ impl Courier for LinkCourier {
 
     fn discover(&self, within: Duration) -> BoxFuture<'_, Vec<Address>> {
         // Runs in a task, so that a refresh that outlasts `within` still benefits the next call.
-        let (host, directory) = (self.host.clone(), self.directory.clone());
+        let host = self.host.clone();
+        let directory = self.directory.clone();
         let refresh = async move {
             let limited = timeout(&*host, REFRESH_TIMEOUT, directory.refresh()).await;
             if limited != Ok(Ok(())) {
@@ -168,7 +170,9 @@ impl Courier for LinkCourier {
         if to == self.address() {
             return self.call_self(request, within);
         }
-        let (host, directory, to) = (self.host.clone(), self.directory.clone(), to.clone());
+        let host = self.host.clone();
+        let directory = self.directory.clone();
+        let to = to.clone();
         let until = host.now().saturating_add(within);
         Box::pin(async move {
             let left = || until.saturating_sub(host.now());
@@ -177,8 +181,8 @@ impl Courier for LinkCourier {
             let address = timeout(&*host, left(), connect(&*host, &directory, &to))
                 .await
                 .map_err(not_connected)??;
-            let (transport, recipient) =
-                (&directory.transport, Recipient { address, id: Some(to.life.0) });
+            let transport = &directory.transport;
+            let recipient = Recipient { address, id: Some(to.life.0) };
             let mut link = transport.link(&recipient.address);
             let response = tokio::select! {
                 biased;
@@ -269,7 +273,8 @@ async fn connect(
 
 /// Connects in a task of `host`, since the caller may be on a thread whose runtime has no I/O.
 async fn refuses_connections(host: &dyn Host, endpoint: &Endpoint) -> bool {
-    let (connecting, (sender, refused)) = (host.connect(endpoint), tokio::sync::oneshot::channel());
+    let connecting = host.connect(endpoint);
+    let (sender, refused) = tokio::sync::oneshot::channel();
     let expired = host.sleep(PROBE_TIMEOUT);
     let probe = async move {
         let error = tokio::select! {

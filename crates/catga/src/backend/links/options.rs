@@ -76,17 +76,17 @@ impl LinkOptions {
         let address =
             self.listen.unwrap_or((Ipv4Addr::LOCALHOST, SETTINGS.http.port.built_in()).into());
         let failed = |error: io::Error| {
-            StoreError::Unusable(match self.is_only_for_peers {
-                true => format!(
-                    "cannot listen for peers on {address}: {error}; change `listen_for_peers`"
-                ),
-                false => bind_error(address, &error),
+            StoreError::Unusable(if self.is_only_for_peers {
+                format!("cannot listen for peers on {address}: {error}; change `listen_for_peers`")
+            } else {
+                bind_error(address, &error)
             })
         };
         // Another node may have the same port of 127.0.0.1 if this one has another loopback address.
-        let listener = match address.ip() == Ipv4Addr::LOCALHOST || address.ip().is_unspecified() {
-            true => listen_with_localhost(host, address).await,
-            false => host.listen(address).await,
+        let listener = if address.ip() == Ipv4Addr::LOCALHOST || address.ip().is_unspecified() {
+            listen_with_localhost(host, address).await
+        } else {
+            host.listen(address).await
         };
         let listener = listener.map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;

@@ -96,7 +96,8 @@ impl Servers {
                 let gate = BackupGate::new(Arc::clone(&host), backups.clone(), listener);
                 options.founding_gate = Some(Arc::new(gate));
             }
-            let (store, courier) = (Arc::clone(&stores.journal), Arc::clone(&transport.courier));
+            let store = Arc::clone(&stores.journal);
+            let courier = Arc::clone(&transport.courier);
             let opened = catga_tape::open(Arc::clone(&host), store, courier, options).await?;
             #[cfg(feature = "nats")]
             if let Some(marker) = marker {
@@ -147,7 +148,8 @@ impl Servers {
     fn options(&self, node: NodeName) -> Result<Options, Fault> {
         let application = self.application().map_err(|error| Fault::invalid(error.to_string()))?;
         let mut options = Options::new(application, node.clone());
-        (options.start_wait, options.cuts_tape) = (self.start_wait, self.cuts_log);
+        options.start_wait = self.start_wait;
+        options.cuts_tape = self.cuts_log;
         options.keeps_checkpoint_in_store = self.keeps_checkpoint;
         options.backups = self.backups.clone().map(crate::tools::locate);
         options.unscheduled_backups =

@@ -69,7 +69,8 @@ impl Servers {
         config.framework().journal.checkpoint_in_database.assign(&mut servers.keeps_checkpoint)?;
         #[cfg(feature = "postgres")]
         {
-            let (links, settings) = (&mut servers.links, config.framework());
+            let links = &mut servers.links;
+            let settings = config.framework();
             if let Some(listen) = &mut links.listen
                 && !links.is_only_for_peers
             {

@@ -235,7 +235,8 @@ impl Servers {
     ) -> Result<T, StoreError> {
         const BACKOFF: catga_host::Backoff =
             catga_host::Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
-        let (until, mut failures) = (host.now().saturating_add(self.start_wait), 0);
+        let until = host.now().saturating_add(self.start_wait);
+        let mut failures = 0;
         loop {
             match attempt().await {
                 Err(StoreError::Unavailable(why)) if host.now() < until => {

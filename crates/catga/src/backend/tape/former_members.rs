@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn a_node_is_a_member_for_an_hour_after_it_was_last_seen() {
-        let (mut former, sessions) = (FormerMembers::default(), ["left".into(), "unseen".into()]);
+        let mut former = FormerMembers::default();
+        let sessions = ["left".into(), "unseen".into()];
         let mut versions = |mut members: Vec<MemberStatus>, now| {
             former.add_to(&mut members, &sessions, 2, now);
             members.iter().map(|member| member.engine_version).collect::<Vec<_>>()

@@ -48,9 +48,10 @@ impl Nats {
         let bind = settings.http.bind.get().map_err(invalid)?;
         let port = settings.http.port.or_built_in().map_err(invalid)?;
         let address = SocketAddr::new(bind.unwrap_or(Ipv4Addr::LOCALHOST.into()), port);
-        let listener = match bind.is_some_and(|ip| ip.is_loopback()) {
-            true => host.listen(address).await,
-            false => listen_with_localhost(&**host, address).await,
+        let listener = if bind.is_some_and(|ip| ip.is_loopback()) {
+            host.listen(address).await
+        } else {
+            listen_with_localhost(&**host, address).await
         };
         let failed = |error| Fault::new(FaultCode::LogUnavailable, bind_error(address, &error));
         let drop_peer = |_| Box::pin(ready(())) as BoxFuture<'static, ()>;

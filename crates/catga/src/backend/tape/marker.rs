@@ -25,7 +25,8 @@ impl Servers {
         let (Kind::Nats(nats), Some(connection)) = (&self.kind, &stores.nats) else {
             return Ok(None);
         };
-        let (marker, store) = (connection.marker(app)?, name_of(&nats.journal));
+        let marker = connection.marker(app)?;
+        let store = name_of(&nats.journal);
         let is_jetstream = matches!(nats.journal, JournalStore::JetStream);
         // Only a journal in JetStream waits for JetStream.
         let marked = match is_jetstream {

@@ -35,7 +35,8 @@ pub(super) struct TapePeers {
 
 impl TapePeers {
     pub(super) fn new(host: Arc<dyn Host>, opened: TapeNode, transport: Transport) -> Self {
-        let (TapeNode { journal, peers, .. }, Transport { courier, port }) = (opened, transport);
+        let TapeNode { journal, peers, .. } = opened;
+        let Transport { courier, port } = transport;
         Self { host, journal, peers, courier, port: port.map(|it| it.1), former: Arc::default() }
     }
 
@@ -82,7 +83,8 @@ impl PeerCalls for TapePeers {
 
     fn members(&self) -> Vec<MemberStatus> {
         let mut members = self.peers.members().into_iter().map(|member| member.status).collect();
-        let (sessions, active) = (self.journal.nodes(), self.journal.engine().active);
+        let sessions = self.journal.nodes();
+        let active = self.journal.engine().active;
         self.former.lock().add_to(&mut members, &sessions, active, self.host.now());
         members
     }

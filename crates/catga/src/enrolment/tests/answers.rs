@@ -42,7 +42,8 @@ async fn the_issued_files_are_valid_tls_credentials() {
 
 #[test]
 fn an_answer_of_another_ca_is_rejected() {
-    let (ours, theirs) = (Ca::new(), Ca::new());
+    let ours = Ca::new();
+    let theirs = Ca::new();
     let request = ours.token().request(CLUSTER, "node4").expect("a request");
     let answer = theirs.sign(CLUSTER, request.command());
     assert_eq!(accept(&request, &answer), Err(JoinError::OtherCa));

@@ -9,7 +9,8 @@ fn error_of(authority: &Authority) -> String {
 
 #[test]
 fn errors_name_missing_files_without_quoting_them() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let whole = ca.authority();
     assert!(
         error_of(&Authority { key: None, ..whole.clone() }).contains("CLUSTER_TLS_CA_KEY is not")
@@ -28,7 +29,8 @@ fn errors_name_missing_files_without_quoting_them() {
 
 #[test]
 fn the_ca_that_belongs_to_the_key_signs() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     ca.put("ca.pem", &format!("{}{}", other.pem, ca.pem));
     let request = ca.token().request(CLUSTER, "node4").expect("a request");
     let issued = ca.sign(CLUSTER, request.command());

@@ -28,7 +28,8 @@ fn only_reveal_contains_the_secret_of_a_token() {
 
 #[test]
 fn a_token_is_bound_to_one_ca() {
-    let (ca, other) = (Ca::new(), Ca::new());
+    let ca = Ca::new();
+    let other = Ca::new();
     let both = format!("{}{}", ca.pem, other.pem);
     for (pem, expected) in [(&*both, "2 certificates"), ("", "no certificate"), ("no", "no cert")] {
         let why = JoinToken::make(pem.as_bytes()).expect_err(pem).to_string();
@@ -50,7 +51,9 @@ fn a_token_is_valid_for_one_key_and_one_name_until_it_expires() {
         expires_at: at(2000),
     });
     let request = |name| token.request(CLUSTER, name).expect("a request").command().clone();
-    let (first, second, other) = (request("node4"), request("node4"), request("node5"));
+    let first = request("node4");
+    let second = request("node4");
+    let other = request("node5");
     assert_eq!(aggregate.admits(&first, at(1999)), Ok(true));
     assert_eq!(aggregate.admits(&first, at(2000)), Err(EnrolmentError::Expired(at(2000))));
     let other = aggregate.admits(&other, at(0));

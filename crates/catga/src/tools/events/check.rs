@@ -96,7 +96,8 @@ pub fn check_events(
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why).into());
     }
     let mut check = EventCheck::default();
-    let (mut reported, mut has_room) = (Ok(()), true);
+    let mut reported = Ok(());
+    let mut has_room = true;
     let mut has_tenants = readers.tenants().are_separate;
     read_all_events(dir.as_ref(), which, &mut |event| {
         has_tenants |= event.meta.tenant.is_some() || &*event.name == tenants::ASSIGNED;
@@ -132,7 +133,9 @@ impl EventCheck {
         let reason = read.err()?;
         events.unreadable += 1;
         let RecordedEvent { name, schema, meta, .. } = event;
-        let (position, stream, version) = (meta.position, meta.stream, meta.version);
+        let position = meta.position;
+        let stream = meta.stream;
+        let version = meta.version;
         Some(UnreadableEvent { position, stream, version, name, schema, reason })
     }
 }

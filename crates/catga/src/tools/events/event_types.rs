@@ -104,7 +104,8 @@ fn check_whole(shape: &EventShape, event: &RecordedEvent) -> Result<(), String> 
 
 /// Checks that the aggregate with these `folds` accepts `event` at its place in the stream.
 fn check_place(folds: &[EventShape], event: &RecordedEvent) -> Result<(), String> {
-    let (name, meta) = (&event.name, &event.meta);
+    let name = &event.name;
+    let meta = &event.meta;
     let begins_again = event.boundary() == Some(Boundary::BeginAgain);
     let mut has_state = meta.version > 1 && !begins_again;
     let mut is_folded = false;

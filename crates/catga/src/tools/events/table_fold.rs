@@ -69,8 +69,10 @@ impl TableFold {
                 key.push("_rowid_".to_owned());
             }
             let literals: Vec<_> = key.iter().map(|it| literal_of(it)).collect();
-            let (key, literals) = (key.join(", "), literals.join(" || ',' || "));
-            let (mut after, mut limit) = (String::new(), RowSet::ROWS_MAX);
+            let key = key.join(", ");
+            let literals = literals.join(" || ',' || ");
+            let mut after = String::new();
+            let mut limit = RowSet::ROWS_MAX;
             loop {
                 let sql = format!(
                     "select $1{values} as catga_row, {literals} as catga_key from {} {after} \

@@ -53,7 +53,8 @@ impl<'r> Reader<'r> {
             count < NODES_MAX
         });
         let rest = lane.nodes.split_off(kept.count());
-        let (first, last) = (&rest[0], &rest[rest.len() - 1]);
+        let first = &rest[0];
+        let last = &rest[rest.len() - 1];
         let at = first.at.zip(last.at).map(|(first, last)| (first.0, last.1));
         lane.nodes.push(Node {
             kind: "block",
@@ -66,7 +67,9 @@ impl<'r> Reader<'r> {
     }
 
     fn block(self, block: &Block) -> Lane {
-        let (statements, mut nodes, mut pending) = (&block.stmts, Vec::new(), 0);
+        let statements = &block.stmts;
+        let mut nodes = Vec::new();
+        let mut pending = 0;
         for (index, statement) in statements.iter().enumerate() {
             let is_tail = index + 1 == statements.len() && is_open(statement);
             let reader = Self { is_answer: self.is_answer && is_tail, ..self };
@@ -125,7 +128,9 @@ impl<'r> Reader<'r> {
                 let Some((_, otherwise)) = &init.diverge else {
                     return self.expression(&init.expr, earlier);
                 };
-                let (keyword, pattern, value) = (local.let_token, &local.pat, &init.expr);
+                let keyword = local.let_token;
+                let pattern = &local.pat;
+                let value = &init.expr;
                 let lanes = vec![fixed(), self.deeper()?.arm(otherwise)];
                 let node = self.deciding("if", quote!(#keyword #pattern = #value), value, earlier);
                 Some(Node { lanes, ..node })
@@ -152,12 +157,15 @@ impl<'r> Reader<'r> {
             Expr::If(choice) => self.choice(choice, earlier),
             Expr::Match(choice) => self.arms(choice, earlier),
             Expr::ForLoop(each) => {
-                let (keyword, pattern, within, list) =
-                    (each.for_token, &each.pat, each.in_token, &each.expr);
+                let keyword = each.for_token;
+                let pattern = &each.pat;
+                let within = each.in_token;
+                let list = &each.expr;
                 repeat(quote!(#keyword #pattern #within #list), Some(list), &each.body, earlier)
             }
             Expr::While(each) => {
-                let (keyword, condition) = (each.while_token, &each.cond);
+                let keyword = each.while_token;
+                let condition = &each.cond;
                 repeat(quote!(#keyword #condition), Some(condition), &each.body, earlier)
             }
             Expr::Loop(each) => {
@@ -209,7 +217,8 @@ impl<'r> Reader<'r> {
         let lane = |arm: &Arm| {
             let mut lane = reader.arm(&arm.body);
             if lane.form == "expression" {
-                let (body, comma) = (&arm.body, arm.comma);
+                let body = &arm.body;
+                let comma = arm.comma;
                 lane.at = self.source.range(quote!(#body #comma));
             }
             Lane { label: Some(self.source.text(&arm.pat)), ..lane }
@@ -223,7 +232,8 @@ impl<'r> Reader<'r> {
             && let Some(first) = node.head.take_if(|head| head.kind == "first")
         {
             for (index, side) in [left, right].into_iter().zip(first.lanes) {
-                (lanes[index].head, lanes[index].label) = (side.head, None);
+                lanes[index].head = side.head;
+                lanes[index].label = None;
             }
             return Some(Node { kind: "first", lanes, ..Node::default() });
         }
@@ -235,7 +245,8 @@ impl<'r> Reader<'r> {
         if let Expr::Block(body) = body {
             return self.block(&body.block);
         }
-        let (at, node) = (self.source.range(body), self.expression(body, &mut Earlier::default()));
+        let at = self.source.range(body);
+        let node = self.expression(body, &mut Earlier::default());
         let node = Node { at, is_tail: true, ..node.unwrap_or_else(|| self.closed(body)) };
         Lane { form: "expression", at, nodes: vec![node], ..Lane::default() }
     }
@@ -258,7 +269,8 @@ impl<'r> Reader<'r> {
     }
 
     fn step(self, expr: &Expr, chain: &Chain<'_>) -> Node {
-        let (at, first) = (self.source.range(expr), chain.first);
+        let at = self.source.range(expr);
+        let first = chain.first;
         let mut node = Node { kind: chain.kind, at, edit: at, ..Node::default() };
         node.method = Some(first.method.to_string());
         node.code = first.args.last().map(|code| self.source.text(code));

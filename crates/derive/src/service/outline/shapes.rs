@@ -18,7 +18,8 @@ impl<'e> Chain<'e> {
         let mut options = Vec::new();
         loop {
             let Expr::MethodCall(call) = expr else { return None };
-            let (method, arguments) = (call.method.to_string(), call.args.len());
+            let method = call.method.to_string();
+            let arguments = call.args.len();
             if variable(&call.receiver).is_some_and(|name| name == saga) {
                 let kind = match (method.as_str(), arguments) {
                     ("run", 2) => "call",

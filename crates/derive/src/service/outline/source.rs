@@ -90,7 +90,8 @@ impl Text {
         let mut tokens = tokens.into_iter();
         let first = tokens.next()?.span();
         let last = tokens.last().map_or(first, |token| token.span());
-        let (start, end) = (self.offset(first.unwrap())?, self.offset(last.unwrap().end())?);
+        let start = self.offset(first.unwrap())?;
+        let end = self.offset(last.unwrap().end())?;
         (start <= end).then_some((start, end))
     }
 

@@ -51,7 +51,8 @@ fn compare(
         }
         _ if before == after => {}
         _ => {
-            let (before, after) = (before.cloned(), after.cloned());
+            let before = before.cloned();
+            let after = after.cloned();
             changes.push(Change { path: path.clone(), before, after });
         }
     }

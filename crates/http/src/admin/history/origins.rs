@@ -75,7 +75,8 @@ impl Origins {
                 if event.meta.version >= last {
                     return Ok(Some(origins));
                 }
-                (state, before) = (Some(folded), Some(json));
+                state = Some(folded);
+                before = Some(json);
             }
             if page.upto <= offset {
                 return Ok(None);
@@ -86,7 +87,8 @@ impl Origins {
 
     fn add(&mut self, before: Option<&Value>, after: &Value, version: u64) {
         for change in changes(before, after) {
-            let (path, below) = (change.path.as_str(), format!("{}/", change.path));
+            let path = change.path.as_str();
+            let below = format!("{}/", change.path);
             let keys = self.fields.range(below.clone()..).map(|(key, _)| key.clone());
             for key in keys.take_while(|key| key.starts_with(&below)).collect::<Vec<_>>() {
                 self.fields.remove(&key);

@@ -56,7 +56,8 @@ const FIND: BuiltIn = BuiltIn {
 };
 
 async fn streams(request: &mut AdminRequest) -> Answer {
-    let (mut parameters, node) = (Parameters::of(&request.head), request.node.clone());
+    let mut parameters = Parameters::of(&request.head);
+    let node = request.node.clone();
     let category = parameters.text("category");
     parameters.finish()?;
     let scan =
@@ -65,8 +66,10 @@ async fn streams(request: &mut AdminRequest) -> Answer {
 }
 
 async fn find(request: &mut AdminRequest) -> Answer {
-    let (mut parameters, node) = (Parameters::untrimmed(&request.head), request.node.clone());
-    let (id, from) = (parameters.text("id"), parameters.text(FROM.name).unwrap_or_default());
+    let mut parameters = Parameters::untrimmed(&request.head);
+    let node = request.node.clone();
+    let id = parameters.text("id");
+    let from = parameters.text(FROM.name).unwrap_or_default();
     parameters.finish()?;
     let id = id.ok_or_else(|| Rejection::invalid("id", "is required"))?;
     let categories = request.state.history.aggregates.categories().map(str::to_owned).collect();
@@ -75,7 +78,8 @@ async fn find(request: &mut AdminRequest) -> Answer {
 }
 
 async fn causes(request: &mut AdminRequest) -> Answer {
-    let (mut parameters, node) = (Parameters::of(&request.head), request.node.clone());
+    let mut parameters = Parameters::of(&request.head);
+    let node = request.node.clone();
     let after = parameters.one("after", parameters::cursor);
     parameters.finish()?;
     let after = after.map_or(Offset::ZERO, |after| after.position().offset);

@@ -108,7 +108,8 @@ async fn subject(
 ) -> Result<(String, StreamName), Rejection> {
     super::try_catch_up(&request.node).await;
     if request.path.is_some() {
-        let (category, key) = (request.param("category"), request.param("key"));
+        let category = request.param("category");
+        let key = request.param("key");
         parameters.finish()?;
         request.state.history.aggregates.get(&category)?;
         let stream = existing_stream(&request.node, &category, &key).await?;
@@ -122,11 +123,14 @@ async fn subject(
 
 async fn past_state(request: &mut AdminRequest) -> Answer {
     let mut parameters = Parameters::of(&request.head);
-    let (at, has_origins) = (parameters.state_point(), parameters.flag(ORIGINS.name));
+    let at = parameters.state_point();
+    let has_origins = parameters.flag(ORIGINS.name);
     let (category, stream) = subject(request, parameters).await?;
-    let (node, aggregates) = (request.node.clone(), Arc::clone(&request.state.history.aggregates));
+    let node = request.node.clone();
+    let aggregates = Arc::clone(&request.state.history.aggregates);
     let past = aggregates.get(&category)?.at(&node, stream.clone(), at?).await?;
-    let (version, mut past) = (past.version, PastState::new(&stream, past));
+    let version = past.version;
+    let mut past = PastState::new(&stream, past);
     if has_origins {
         let scan = move |budget| async move {
             let origins = aggregates.get(&category)?.origins(node, stream, version, budget);
@@ -139,7 +143,8 @@ async fn past_state(request: &mut AdminRequest) -> Answer {
 
 async fn difference(request: &mut AdminRequest) -> Answer {
     let mut parameters = Parameters::of(&request.head);
-    let (from, to) = (parameters.one("from", Point::parse), parameters.one("to", Point::parse));
+    let from = parameters.one("from", Point::parse);
+    let to = parameters.one("to", Point::parse);
     let (category, stream) = subject(request, parameters).await?;
     let aggregate = request.state.history.aggregates.get(&category)?;
     let (from, to) = if from.is_none() && to.is_none() {

@@ -151,7 +151,8 @@ pub(super) struct StateVersion {
 
 impl StateVersion {
     pub(super) fn of(past: &catga_runtime::PastState<Value>) -> Self {
-        let (position, at) = (past.position.to_string(), past.at.to_string());
+        let position = past.position.to_string();
+        let at = past.at.to_string();
         Self { version: past.version, position, at }
     }
 }

@@ -63,9 +63,10 @@ impl Caller {
     /// # Errors
     /// 403, with the name of the grant.
     pub fn needs(&self, grant: &str) -> Result<(), Problem> {
-        match self.grants.contains(grant) {
-            true => Ok(()),
-            false => Err(Fault::denied(format!("this route needs the grant `{grant}`")).into()),
+        if self.grants.contains(grant) {
+            Ok(())
+        } else {
+            Err(Fault::denied(format!("this route needs the grant `{grant}`")).into())
         }
     }
 

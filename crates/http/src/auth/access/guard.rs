@@ -105,7 +105,8 @@ pub(crate) struct Guard {
 impl Guard {
     pub(crate) fn new(access: &Arc<Access>, audience: Audience) -> Self {
         let grants = access.operator_grant.iter().filter(|_| audience == Audience::Operators);
-        let (grants, subject) = (grants.cloned().collect(), "this route".to_owned());
+        let grants = grants.cloned().collect();
+        let subject = "this route".to_owned();
         let limits = match audience {
             Audience::Operators => RouteLimits::default(),
             _ => access.rates.of_all_routes.clone(),
@@ -126,7 +127,8 @@ impl Guard {
     /// Admits applications. They have no rate limit, since each carries the requests of all its users. The total
     /// limits leave them out too: a refused step or compensation would hold up work that has been accepted.
     pub(crate) fn of_applications(access: &Arc<Access>) -> Self {
-        let (subject, grants) = ("an export".to_owned(), vec![APPLICATION_GRANT.to_owned()]);
+        let subject = "an export".to_owned();
+        let grants = vec![APPLICATION_GRANT.to_owned()];
         Self {
             subject,
             grants,
@@ -162,9 +164,12 @@ impl Guard {
     pub(crate) fn problem(&self, fault: &Fault, has_key: bool, trace: u128) -> Problem {
         let is_caller =
             (self.access.knows_callers || self.access.has_layers) && !self.is_for_operators();
-        FAULT_TEXTS.sync_scope(self.access.fault_texts, || match is_caller {
-            true => Problem::fault_for_caller(fault, has_key, trace),
-            false => Problem::fault(fault, has_key, trace),
+        FAULT_TEXTS.sync_scope(self.access.fault_texts, || {
+            if is_caller {
+                Problem::fault_for_caller(fault, has_key, trace)
+            } else {
+                Problem::fault(fault, has_key, trace)
+            }
         })
     }
 
@@ -371,11 +376,12 @@ impl Guard {
 
     /// Handlers and layers could not tell a user with such an id from an application, and the two would share keys.
     fn check_is_user(&self, id: &str) -> Result<(), AccessError> {
-        match self.access.has_calls && id.starts_with(APPLICATION_PREFIX) {
-            true => Err(AccessError::Denied(format!(
+        if self.access.has_calls && id.starts_with(APPLICATION_PREFIX) {
+            Err(AccessError::Denied(format!(
                 "the id of the caller begins with `{APPLICATION_PREFIX}`, which is reserved for calls between applications"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 

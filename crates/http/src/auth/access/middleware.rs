@@ -127,7 +127,8 @@ async fn run_throttled(
     next: Next,
     error: AccessError,
 ) -> Response {
-    let (trace, wanted) = (trace_id(&parts, guard), CallerWanted::default());
+    let trace = trace_id(&parts, guard);
+    let wanted = CallerWanted::default();
     if let Err(error) = guard.admit_as(AdmittedClient::Anonymous, &parts) {
         return error.problem(trace).into_response();
     }

@@ -216,9 +216,10 @@ impl Verifier for KeyVerifier {
     }
 
     fn tenants(&self) -> Tenants {
-        match self.0.get().0.values().any(|caller| caller.tenant.is_some()) {
-            true => Tenants::Present,
-            false => Tenants::Unknown,
+        if self.0.get().0.values().any(|caller| caller.tenant.is_some()) {
+            Tenants::Present
+        } else {
+            Tenants::Unknown
         }
     }
 

@@ -96,7 +96,9 @@ impl Verifier for CertificateVerifier {
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
-        let (description, deprecated, extensions) = (None, None, None);
+        let description = None;
+        let deprecated = None;
+        let extensions = None;
         ("certificates", SecurityScheme::MutualTls { description, deprecated, extensions })
     }
 

@@ -87,7 +87,8 @@ fn configure_keys(
     callers: &mut Vec<Authentication>,
     settings: &ApiKeySettings,
 ) -> Result<(), Box<dyn Error>> {
-    let (file, prefix) = (settings.file.get()?, settings.prefix.get()?);
+    let file = settings.file.get()?;
+    let prefix = settings.prefix.get()?;
     if is_given(&settings.all()) {
         let of_kind = |options: &CredentialOptions| match options {
             CredentialOptions::ApiKeys(keys) => Some(keys.clone()),

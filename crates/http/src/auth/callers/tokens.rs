@@ -83,7 +83,8 @@ impl Tokens {
     /// ```
     pub fn of(issuer: impl AsRef<str>, audience: impl AsRef<str>) -> Self {
         let rules = ClaimRules::new(issuer.as_ref().trim(), audience.as_ref().trim());
-        let (keys, prefix) = (KeyLocation::Discovery, String::new());
+        let keys = KeyLocation::Discovery;
+        let prefix = String::new();
         let (types, hook, ca, allows_plain_http, is_proof_checked) = Default::default();
         Self { rules, types, hook, keys, ca, allows_plain_http, is_proof_checked, prefix }
     }
@@ -214,7 +215,8 @@ impl Tokens {
 
 impl From<Tokens> for Authentication {
     fn from(tokens: Tokens) -> Self {
-        let (prefix, options) = (tokens.prefix.clone(), Box::new(tokens.clone()));
+        let prefix = tokens.prefix.clone();
+        let options = Box::new(tokens.clone());
         Self {
             options: Some(CredentialOptions::Tokens(options)),
             ..Self::new(|host| TokenVerifier::start(host, tokens)).prefix(prefix)

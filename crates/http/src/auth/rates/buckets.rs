@@ -90,7 +90,8 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
     }
 
     pub(super) fn report_to(self: &Arc<Self>, node: &Node, what: &'static str) {
-        let (buckets, host) = (Arc::downgrade(self), Arc::clone(node.host()));
+        let buckets = Arc::downgrade(self);
+        let host = Arc::clone(node.host());
         node.register_table(what, move || {
             let count = buckets.upgrade()?.lock(host.now()).full_at.len();
             Some((count.min(BUCKETS_MAX), BUCKETS_MAX))
@@ -113,15 +114,17 @@ impl<K: Clone + Eq + Hash + Send + 'static> Buckets<K> {
 impl<K: Clone + Eq + Hash> Table<K> {
     fn bucket(&self, limit: &Limit, key: &K) -> (u32, Option<K>) {
         let own = (limit.id, Some(key.clone()));
-        match self.full_at.len() < BUCKETS_MAX || self.full_at.contains_key(&own) {
-            true => own,
-            false => (limit.id, None),
+        if self.full_at.len() < BUCKETS_MAX || self.full_at.contains_key(&own) {
+            own
+        } else {
+            (limit.id, None)
         }
     }
 
     /// When the bucket would be full again after one more request.
     fn after_one(&self, limit: &Limit, key: &K, now: Duration) -> Result<Duration, RateExceeded> {
-        let (rate, interval) = (limit.rate, limit.rate.interval());
+        let rate = limit.rate;
+        let interval = limit.rate.interval();
         let full_at = self.full_at.get(&self.bucket(limit, key)).map_or(now, |at| now.max(*at));
         match (full_at + interval - now).saturating_sub(rate.refill_time()) {
             Duration::ZERO => Ok(full_at + interval),
@@ -138,7 +141,8 @@ mod tests {
 
     #[test]
     fn the_default_admits_200_at_once_and_then_100_in_a_second() {
-        let (buckets, limits) = (Buckets::default(), [Limit::new(0, Rate::default())]);
+        let buckets = Buckets::default();
+        let limits = [Limit::new(0, Rate::default())];
         let admitted =
             |at: Duration| (0..300).filter(|_| buckets.take(&limits, &1, at).is_ok()).count();
         assert_eq!(admitted(Duration::ZERO), 200);
@@ -157,7 +161,8 @@ mod tests {
 
     #[test]
     fn keys_beyond_the_bound_share_a_bucket_until_others_are_full_again() {
-        let (buckets, limits) = (Buckets::default(), [Limit::new(0, Rate::per_second(2))]);
+        let buckets = Buckets::default();
+        let limits = [Limit::new(0, Rate::per_second(2))];
         let admitted = (0..BUCKETS_MAX + 10).filter(|key| buckets.take(&limits, key, MS).is_ok());
         assert_eq!(admitted.count(), BUCKETS_MAX + 2);
         assert_eq!(buckets.take(&limits, &0, MS), Ok(()), "an earlier key keeps its bucket");

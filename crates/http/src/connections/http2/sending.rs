@@ -37,7 +37,8 @@ impl<F: Future + Send + 'static> Executor<F> for StreamTasks {
     fn execute(&self, stream: F) {
         let Self { host, answer_wait } = self.clone();
         let watched = async move {
-            let (mut stream, mut timer) = (pin!(stream), None::<BoxFuture<'static, ()>>);
+            let mut stream = pin!(stream);
+            let mut timer = None::<BoxFuture<'static, ()>>;
             poll_fn(|cx| {
                 if stream.as_mut().poll(cx).is_ready() {
                     return Poll::Ready(());

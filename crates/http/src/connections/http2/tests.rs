@@ -41,7 +41,8 @@ fn connect(connections: &Connections) -> DuplexStream {
 }
 
 async fn client(connections: &Connections) -> SendRequest<Body> {
-    let (mut http, io) = (Builder::new(TokioExecutor::new()), TokioIo::new(connect(connections)));
+    let mut http = Builder::new(TokioExecutor::new());
+    let io = TokioIo::new(connect(connections));
     let handshake = http.initial_stream_window_size(20_000).handshake(io);
     let (sender, connection) = handshake.await.expect("it speaks HTTP/2");
     tokio::spawn(connection);
@@ -65,8 +66,8 @@ async fn status(asked: impl Future<Output = hyper::Result<Response<Incoming>>>) 
 
 /// The seconds until the server closes, while the client sends `again` every three seconds.
 async fn seconds_open(connections: &Connections, first: &[u8], again: &[u8]) -> u64 {
-    let ((mut reader, mut writer), begun) =
-        (tokio::io::split(connect(connections)), Instant::now());
+    let (mut reader, mut writer) = tokio::io::split(connect(connections));
+    let begun = Instant::now();
     writer.write_all(first).await.expect("it takes bytes");
     let repeat = async {
         while begun.elapsed().as_secs() < 200 {
@@ -144,14 +145,16 @@ async fn a_stream_that_is_not_read_is_reset_and_a_slow_one_outlasts_the_drain() 
 #[tokio::test(start_paused = true)]
 async fn draining_finishes_requests_and_does_not_wait_for_a_silent_client() {
     let connections = connections(ClientLimits::default());
-    let (mut client, mut silent) = (client(&connections).await, connect(&connections));
+    let mut client = client(&connections).await;
+    let mut silent = connect(&connections);
     let slow = ask(&mut client, "/slow", &[]);
     // Longer than the idle timeout.
     sleep(Duration::from_secs(70)).await;
     silent.write_all(PREFACE).await.expect("it takes bytes");
     sleep(Duration::from_secs(20)).await;
     assert_eq!(status(ask(&mut client, "/", &[])).await, 200);
-    let (begun, mut received) = (Instant::now(), Vec::new());
+    let begun = Instant::now();
+    let mut received = Vec::new();
     let during = async {
         silent.read_to_end(&mut received).await.expect("it closes");
         assert_eq!(begun.elapsed().as_secs(), 1);
@@ -168,7 +171,8 @@ async fn connections_and_their_further_requests_are_limited() {
     let limits =
         ClientLimits { connections_max: Some(2), multiplexed_max: 1, ..Default::default() };
     let connections = connections(limits);
-    let (mut first, unused) = (client(&connections).await, client(&connections).await);
+    let mut first = client(&connections).await;
+    let unused = client(&connections).await;
     let slow = [ask(&mut first, "/slow", &[]), ask(&mut first, "/slow", &[])];
     assert_eq!(status(ask(&mut first, "/", &[])).await, 503);
 

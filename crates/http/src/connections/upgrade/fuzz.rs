@@ -21,11 +21,12 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 async fn send(request: Vec<u8>, length: usize) -> (Vec<u8>, Option<Vec<u8>>) {
     let host = Arc::new(TokioHost::current()) as Arc<dyn Host>;
     let received = Arc::<Mutex<Option<Vec<u8>>>>::default();
-    let (shared, (closed, mut is_closed)) =
-        (Arc::clone(&received), tokio::sync::watch::channel(false));
+    let shared = Arc::clone(&received);
+    let (closed, mut is_closed) = tokio::sync::watch::channel(false);
     let accept = move |mut connection: Connection| -> catga_host::BoxFuture<'static, ()> {
         *shared.lock().expect("not poisoned") = Some(Vec::new());
-        let (shared, closed) = (Arc::clone(&shared), closed.clone());
+        let shared = Arc::clone(&shared);
+        let closed = closed.clone();
         Box::pin(async move {
             let mut bytes = Vec::new();
             let _ = connection.read_to_end(&mut bytes).await;

@@ -27,9 +27,10 @@ pub(super) fn add(
     let mut given = operation.path_params();
     given.extend(policy.fields.names().chain(policy.new_token_field()));
     let mut body = None;
-    match operation.has_body {
-        true => body = request_body(document, operation, &added, &given),
-        false => parameters.extend(query_string(operation, &added, &given)),
+    if operation.has_body {
+        body = request_body(document, operation, &added, &given);
+    } else {
+        parameters.extend(query_string(operation, &added, &given))
     }
     parameters.extend(headers(document, operation));
     let responses = responses(document, operation);
@@ -88,9 +89,10 @@ fn query_string(operation: &Operation, added: &Added, given: &[&str]) -> Vec<Val
         let mut parameter =
             object! { "name": name, "in": "query", "required": required.contains(name) };
         let schema = added.part(field.schema.clone());
-        match field.shape.is_json() {
-            true => parameter["content"]["application/json"]["schema"] = schema,
-            false => parameter["schema"] = schema,
+        if field.shape.is_json() {
+            parameter["content"]["application/json"]["schema"] = schema;
+        } else {
+            parameter["schema"] = schema;
         }
         parameters.push(parameter);
     }
@@ -118,8 +120,8 @@ fn request_body(
 }
 
 fn needs_a_field(schema: &Value, of: &TypeSchema, depth: usize) -> bool {
-    let (schema, needs) =
-        (of.resolved(schema), |part| depth > 0 && needs_a_field(part, of, depth - 1));
+    let schema = of.resolved(schema);
+    let needs = |part| depth > 0 && needs_a_field(part, of, depth - 1);
     !list(schema, "required").is_empty()
         || list(schema, "allOf").iter().any(needs)
         || !alternatives(schema).is_empty() && alternatives(schema).iter().all(needs)

@@ -51,7 +51,8 @@ impl<'a> Security<'a> {
 
     /// The credentials that admit `audience`, with the grants as role names (OpenAPI 3.1, 4.8.30).
     pub(super) fn required(&self, audience: Audience, grants: &[String]) -> Vec<Value> {
-        let (mut all, none): (_, &[String]) = (Vec::new(), &[]);
+        let mut all = Vec::new();
+        let none: &[String] = &[];
         if self.access.admin_token.is_some()
             && !matches!(audience, Audience::Anyone | Audience::Callers)
         {

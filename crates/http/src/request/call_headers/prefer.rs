@@ -36,7 +36,8 @@ fn value_of<'h>(header: &'h str, wanted: &str) -> Option<&'h str> {
 
 /// Splits `text` at separators outside quotes.
 fn split_unquoted(text: &str, separator: char) -> impl Iterator<Item = &str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     text.split(move |char| {
         is_quoted ^= char == '"' && !is_escaped;
         is_escaped = is_quoted && char == '\\' && !is_escaped;

@@ -12,7 +12,8 @@ const DIGITS_MAX: usize = 20;
 #[cold]
 pub(super) fn as_integers(json: &[u8]) -> Option<Vec<u8>> {
     serde_json::from_slice::<IgnoredAny>(json).ok()?;
-    let (mut written, mut rest) = (Vec::with_capacity(json.len()), json);
+    let mut written = Vec::with_capacity(json.len());
+    let mut rest = json;
     while let [first, ..] = rest {
         let length = match first {
             b'"' => length_of_string(rest),

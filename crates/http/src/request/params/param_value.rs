@@ -358,8 +358,8 @@ mod tests {
 
     #[test]
     fn a_tuple_takes_no_more_items_than_it_has_fields() {
-        let (fields, texts) =
-            (Fields::default(), ["1", "2", "3"].map(|it| ("r".into(), it.into())));
+        let fields = Fields::default();
+        let texts = ["1", "2", "3"].map(|it| ("r".into(), it.into()));
         let pair = |texts| <(u8, u8)>::deserialize(ParamValue::all(&fields, "r", texts)).ok();
         assert_eq!((pair(&texts[..2]), pair(&texts)), (Some((1, 2)), None));
     }

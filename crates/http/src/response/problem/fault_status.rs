@@ -44,10 +44,8 @@ mod tests {
                 Outcome::NotExecuted => "not-executed",
                 Outcome::Unknown => "unknown",
             };
-            let retryable = match Fault::new(*code, "").is_retryable() {
-                true => "retryable",
-                false => "not retryable",
-            };
+            let retryable =
+                if Fault::new(*code, "").is_retryable() { "retryable" } else { "not retryable" };
             let heading = format!(
                 "\n### {}\n\n*{}, {outcome}, {retryable}.* ",
                 code.as_str(),

@@ -72,8 +72,8 @@ impl Endpoint {
         headers: &mut CallHeaders,
         is_stream: bool,
     ) -> Result<Response, CallError> {
-        let (node, streams) =
-            (&self.observer.node, self.streams.as_ref().expect("the route is live"));
+        let node = &self.observer.node;
+        let streams = self.streams.as_ref().expect("the route is live");
         let admitted = self.admit(&self.guard, &request, headers).await?;
         let last: Option<Position> = sse::last_id(&request.headers).unwrap_or_else(|invalid| {
             headers.invalid.push(invalid);
@@ -98,7 +98,8 @@ impl Endpoint {
         let slot = self.guard.take_slot(admitted.caller(), &request).await?;
         let endpoint = Arc::clone(self);
         let changes = streams.changes.subscribe(context.tenant.clone());
-        let (level, took) = (headers.level, Duration::ZERO);
+        let level = headers.level;
+        let took = Duration::ZERO;
         let mut query = LiveQuery { endpoint, request, admitted, context, level, changes, took };
         let mut reply = query.ask().await?;
         preconditions::check_read(&query.request.headers, (!is_stream).then_some(reply.tag))?;
@@ -140,7 +141,8 @@ async fn next_event(state: StreamState) -> Option<(String, StreamState)> {
 
 impl LiveQuery {
     async fn ask(&mut self) -> Result<Reply, CallError> {
-        let (endpoint, node) = (&self.endpoint, &self.endpoint.observer.node);
+        let endpoint = &self.endpoint;
+        let node = &self.endpoint.observer.node;
         let started = node.host().now();
         // A message is not `Clone`, so it is read again.
         let mut exchange = endpoint.exchanges.begin();
@@ -155,7 +157,8 @@ impl LiveQuery {
         exchange.call(node, &mut headers).await.answer?;
         let position = node.position();
         let json = endpoint.encode(&*exchange).await.map_err(CallError::Fault)?;
-        (self.context.after, self.took) = (None, node.host().now().saturating_sub(started));
+        self.context.after = None;
+        self.took = node.host().now().saturating_sub(started);
         Ok(Reply { tag: EntityTag::of(&json).with_version(exchange.version()), json, position })
     }
 

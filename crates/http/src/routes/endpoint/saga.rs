@@ -40,7 +40,8 @@ impl Endpoint {
     pub(crate) async fn get_answer(&self, parts: Parts) -> Response {
         let route = self.saga.as_ref().expect("only a saga has this route");
         let started = self.observer.node.host().now();
-        let (mut headers, mut report) = (CallHeaders::read(&parts.headers, false), None);
+        let mut headers = CallHeaders::read(&parts.headers, false);
+        let mut report = None;
         let joined = CatchPanic::new(self.join(route, &parts, &mut headers, &mut report));
         let joined = joined.await.unwrap_or_else(|panic| {
             let fault = Fault::new(FaultCode::Panicked, panic);
@@ -65,7 +66,8 @@ impl Endpoint {
         let key = read_key(parts, headers).map_err(CallError::Invalid)?;
         // The key of a saga never expires. So if the saga exists now, the call below cannot start a new one.
         let status = self.find_saga(&key, headers, parts).await.map_err(CallError::Fault)?;
-        let (mut exchange, mut answer) = (self.exchanges.begin(), None);
+        let mut exchange = self.exchanges.begin();
+        let mut answer = None;
         if status.has_answer() || headers.context().deadline.is_some() {
             exchange
                 .read_input(&status)

@@ -74,9 +74,10 @@ async fn decoded_parameters(query: &[u8], request: &mut Parts) -> Vec<String> {
     let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(query).unwrap_or_default();
     let decoded = |(name, text): (&str, &str)| {
         let field = fields.get(name).map_or("", |it| it.get());
-        match field.starts_with(|it: char| it == '-' || it.is_ascii_digit()) {
-            true => field.to_owned(),
-            false => serde_json::from_str(field).unwrap_or_else(|_| text.to_owned()),
+        if field.starts_with(|it: char| it == '-' || it.is_ascii_digit()) {
+            field.to_owned()
+        } else {
+            serde_json::from_str(field).unwrap_or_else(|_| text.to_owned())
         }
     };
     let path = RawPathParams::from_request_parts(request, &()).await;

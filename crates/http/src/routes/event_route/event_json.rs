@@ -54,7 +54,8 @@ impl EventWriters {
 }
 
 fn write(event: &RecordedEvent, name: &str, data: impl Serialize) -> Result<String, Fault> {
-    let (id, meta) = (HistoryCursor::from(event).to_string(), &event.meta);
+    let id = HistoryCursor::from(event).to_string();
+    let meta = &event.meta;
     let event =
         EventJson { id, version: meta.version, name: name.to_owned(), at: meta.at.to_string() };
     serde_json::to_string(&WithData { event, data })

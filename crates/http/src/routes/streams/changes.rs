@@ -112,7 +112,8 @@ impl ChangeNotifier {
 
     /// Waits a bounded time until all views reach `seen`. A query itself waits only for the views of its own service.
     pub(crate) async fn reach(&self, seen: Position) {
-        let (node, mut changes) = (&self.node, self.progress.subscribe());
+        let node = &self.node;
+        let mut changes = self.progress.subscribe();
         let is_behind = || {
             let views = node.projections().into_iter().filter(|view| view.quarantined.is_none());
             let mut positions = views.map(|view| view.position).chain([node.position()]);

@@ -19,7 +19,8 @@ pub(super) fn allow_overlap(schema: &mut Value, definitions: &[Definition]) {
 
 fn differ(one: &Value, other: &Value, definitions: &[Definition], depth: usize) -> bool {
     let Some(depth) = depth.checked_sub(1) else { return false };
-    let (one, other) = (resolved(one, definitions), resolved(other, definitions));
+    let one = resolved(one, definitions);
+    let other = resolved(other, definitions);
     let differ = |one: &Value, other: &Value| differ(one, other, definitions, depth);
     for (one, other) in [(one, other), (other, one)] {
         if let variants @ [_, ..] = alternatives(one) {

@@ -52,7 +52,8 @@ impl Linker {
 
     pub(super) fn link_root(mut self, name: &str, root: &mut Value) -> Vec<Definition> {
         self.lists_arguments = is_page(name);
-        let (name, derived) = (name.to_owned(), root.clone());
+        let name = name.to_owned();
+        let derived = root.clone();
         if name_in(root).is_none() {
             self.enclosing.push(Enclosing { name, rust: self.root, depth: 0, derived });
         }
@@ -87,7 +88,8 @@ impl Linker {
         }
         let known = self.enclosing.len();
         if let Some((path, Seen { rust, .. })) = place.filter(|_| !is_option(schema)) {
-            let (name, derived) = (bare_name(rust).to_owned(), schema.clone());
+            let name = bare_name(rust).to_owned();
+            let derived = schema.clone();
             self.enclosing.push(Enclosing { name, rust, depth: path.len(), derived });
         }
         if !place.is_some_and(|(path, seen)| self.replace_if_wrong(schema, path, seen)) {
@@ -194,7 +196,8 @@ impl Linker {
             self.link(&mut schema, place);
             return schema;
         }
-        let (index, derived) = (self.definitions.len(), Some(schema.clone()));
+        let index = self.definitions.len();
+        let derived = Some(schema.clone());
         self.definitions.push(Definition {
             name: name.to_owned(),
             rust,
@@ -243,7 +246,8 @@ impl Linker {
         else {
             return object! {};
         };
-        let (name, rust) = (name.to_owned(), Some(rust));
+        let name = name.to_owned();
+        let rust = Some(rust);
         self.definitions.push(Definition { name, rust, derived: None, schema: object! {} });
         reference(self.definitions.len() - 1)
     }

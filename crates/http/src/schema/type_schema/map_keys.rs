@@ -13,9 +13,10 @@ pub(super) fn bound(schema: &mut Value, probe: Probe, path: &[Step]) {
     let key = probe.at(&with(path, Step::MapKey)).map(|seen| seen.form);
     let Some(Form::Integer { bits, is_signed }) = key else { return };
     let most = u128::MAX >> (128 - bits + u32::from(is_signed));
-    let numbers = match is_signed {
-        true => format!("-?({})|-{}", from_one_to(most), most + 1),
-        false => from_one_to(most),
+    let numbers = if is_signed {
+        format!("-?({})|-{}", from_one_to(most), most + 1)
+    } else {
+        from_one_to(most)
     };
     schema["propertyNames"] = object! { "type": "string", "pattern": format!("^(0|{numbers})$") };
 }
@@ -37,7 +38,8 @@ fn from_one_to(most: u128) -> String {
     let most = most.to_string();
     let mut choices = vec![format!("[1-9][0-9]{{0,{}}}", most.len() - 2)];
     for (at, digit) in most.bytes().map(|digit| digit - b'0').enumerate() {
-        let (least, rest) = (u8::from(at == 0), most.len() - at - 1);
+        let least = u8::from(at == 0);
+        let rest = most.len() - at - 1;
         if digit > least {
             choices.push(format!("{}[{least}-{}][0-9]{{{rest}}}", &most[..at], digit - 1));
         }

@@ -105,7 +105,8 @@ impl Probe {
     /// The names and aliases of the fields at any depth, apart from the root's own fields `filled`. It has those that
     /// the schema hides, and lacks those of values that serde buffers.
     pub(super) fn field_names(self, filled: &[&str]) -> BTreeSet<String> {
-        let (mut names, mut types) = (BTreeSet::new(), BTreeSet::new());
+        let mut names = BTreeSet::new();
+        let mut types = BTreeSet::new();
         let mut paths = VecDeque::from([Vec::new()]);
         while let Some(path) = paths.pop_front() {
             let is_new = |it: &Seen| path.is_empty() || it.rust.is_empty() || types.insert(it.rust);

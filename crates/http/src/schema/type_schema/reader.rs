@@ -78,7 +78,8 @@ impl<'a> Reader<'a> {
             None => (None, None),
             Some([step, rest @ ..]) => (Some(step), Some(rest)),
             Some([]) => {
-                let (rust, is_optional) = (self.rust.unwrap_or(visited), self.is_optional);
+                let rust = self.rust.unwrap_or(visited);
+                let is_optional = self.is_optional;
                 self.notes.seen.set(Some(Seen { rust, is_optional, form }));
                 return Err(Stop(None));
             }

@@ -56,7 +56,8 @@ impl<'a> Tracer<'a> {
             self.is_recursive |= self.definitions[index].schema.is_null();
             return reference(index);
         }
-        let (index, name) = (self.definitions.len(), name.to_owned());
+        let index = self.definitions.len();
+        let name = name.to_owned();
         self.definitions.push(Definition { name, rust, derived: None, schema: Value::Null });
         self.definitions[index].schema = self.inline(path, seen);
         reference(index)
@@ -100,7 +101,8 @@ impl<'a> Tracer<'a> {
     }
 
     fn variants(&mut self, path: &[Step], variants: &[&str]) -> Value {
-        let (mut units, mut choices) = (Vec::new(), Vec::new());
+        let mut units = Vec::new();
+        let mut choices = Vec::new();
         for &name in variants {
             let path = with(path, Step::Variant(name.to_owned()));
             if self.probe.at(&path).is_some_and(|seen| seen.form == Form::UnitVariant) {

@@ -159,6 +159,7 @@ impl ReturningCallers {
     }
 
     fn forget(&mut self) {
-        (self.missing, self.are_many) = (0, false);
+        self.missing = 0;
+        self.are_many = false;
     }
 }

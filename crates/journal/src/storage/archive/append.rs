@@ -39,7 +39,8 @@ impl Archive {
 
     /// Replaces the file of the tail by one that ends with its last record, since a block cannot be truncated.
     async fn rewrite_tail(&self) -> Result<TailSegment, SegmentError> {
-        let (files, own) = (&*self.dir.files, self.dir.path(self.tail.name()));
+        let files = &*self.dir.files;
+        let own = self.dir.path(self.tail.name());
         let path = unfinished(files, &own).at(&own)?;
         let mut records = self.records_after(Offset(self.tail.first - 1)).map(|next| Ok(next?.1));
         let written = async {

@@ -110,7 +110,8 @@ impl Window {
             let start = at.saturating_sub((self.run_start - at).min(WINDOW_BYTES));
             let mut bytes = vec![0; (end - start) as usize];
             self.reader.fill(&mut bytes, start)?;
-            (self.start, self.bytes) = (start, bytes.into());
+            self.start = start;
+            self.bytes = bytes.into();
         }
         let bytes = self.bytes.slice((at - self.start) as usize..(end - self.start) as usize);
         self.reader.parse(at, &bytes)

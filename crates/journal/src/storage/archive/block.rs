@@ -48,7 +48,8 @@ impl BlockHead {
     /// None if `frame` is no block, or states impossible numbers.
     pub(super) fn of(frame: &Frame) -> Option<Self> {
         let mut head = frame.payload.get(..HEAD_BYTES).filter(|_| frame.kind == BLOCK)?;
-        let (count, record_bytes) = (u64::from(head.get_u32_le()), u64::from(head.get_u32_le()));
+        let count = u64::from(head.get_u32_le());
+        let record_bytes = u64::from(head.get_u32_le());
         let is_possible = record_bytes <= BLOCK_BYTES_MAX
             && (1..=record_bytes / frame_bytes(0)).contains(&count)
             && frame.position.checked_add(count).is_some();
@@ -80,7 +81,8 @@ impl Block {
         let mut plain = Vec::with_capacity(head.record_bytes as usize);
         let compressed = &frame.payload[HEAD_BYTES..];
         DECOMPRESSOR.with_borrow_mut(|it| it.decompress_to_buffer(compressed, &mut plain)).ok()?;
-        let (mut plain, mut record_bytes) = (Bytes::from(plain), 0);
+        let mut plain = Bytes::from(plain);
+        let mut record_bytes = 0;
         let mut records = Vec::with_capacity(head.count as usize);
         for _ in 0..head.count {
             let length = plain.try_get_u32_le().ok()? as usize;

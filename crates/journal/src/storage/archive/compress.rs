@@ -21,9 +21,12 @@ impl Archive {
         sealed: &SealedSegment,
         goes_on: &(dyn Fn() -> bool + Sync),
     ) -> Result<RewrittenSegment, SegmentError> {
-        let records = self.records_of(sealed).map(|next| match goes_on() {
-            true => Ok(next?.1),
-            false => Err(SegmentError::io(&self.dir.path, ErrorKind::Interrupted.into())),
+        let records = self.records_of(sealed).map(|next| {
+            if goes_on() {
+                Ok(next?.1)
+            } else {
+                Err(SegmentError::io(&self.dir.path, ErrorKind::Interrupted.into()))
+            }
         });
         let rewritten = self.rewrite(sealed.name(), records).await?;
         if rewritten.sealed.hash == sealed.hash {

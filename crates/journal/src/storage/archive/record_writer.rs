@@ -110,7 +110,9 @@ impl RecordWriter {
             file.push(LOCATIONS, first, &[&payload]);
             first += LOCATIONS_PER_FRAME;
         }
-        let (first, last, hash) = (framed.first, framed.last(), framed.hash);
+        let first = framed.first;
+        let last = framed.last();
+        let hash = framed.hash;
         let is_compressed = framed.loose_bytes <= framed.end / LOOSE_PART;
         file.seal_noted(if is_compressed { compressed_note(hash) } else { 0 });
         file.commit().await?;

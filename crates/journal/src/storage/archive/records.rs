@@ -50,7 +50,8 @@ impl RecordIter {
                 self.segment.insert(segment)
             }
         };
-        let (offset, bytes) = (Offset(self.next), scan.read(self.next)?);
+        let offset = Offset(self.next);
+        let bytes = scan.read(self.next)?;
         if self.next == *last {
             self.segment = None;
         }
@@ -135,9 +136,10 @@ pub(crate) fn continues_tail(
     from: &TailState,
     to: &TailState,
 ) -> Result<bool, SegmentError> {
-    let (mut scan, mut verifier) =
-        (reader.scan_between(from.end, to.end), SegmentVerifier::new(from.last + 1));
-    (verifier.read.hash, verifier.read.end) = (from.hash, from.end);
+    let mut scan = reader.scan_between(from.end, to.end);
+    let mut verifier = SegmentVerifier::new(from.last + 1);
+    verifier.read.hash = from.hash;
+    verifier.read.end = from.end;
     verifier.read_to(reader, &mut scan, to.last)?;
     Ok(TailState { first: from.first, ..verifier.read.state() } == *to)
 }

@@ -148,7 +148,8 @@ impl Archive {
     pub(crate) fn reopen_repaired(&self, first: u64) -> Result<Self, SegmentError> {
         self.corrupt_segments().mark_repaired(first);
         let dir = &self.dir;
-        let (files, path) = (Arc::clone(&dir.files), dir.path.clone());
+        let files = Arc::clone(&dir.files);
+        let path = dir.path.clone();
         Self::open(files, path, dir.options.clone(), &self.manifest())
     }
 }

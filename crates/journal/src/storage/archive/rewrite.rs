@@ -41,7 +41,8 @@ impl Archive {
         name: SegmentName,
         mut records: impl Iterator<Item = Result<Bytes, SegmentError>> + Send,
     ) -> Result<RewrittenSegment, SegmentError> {
-        let (files, own) = (&*self.dir.files, self.dir.path(name));
+        let files = &*self.dir.files;
+        let own = self.dir.path(name);
         let path = unfinished(files, &own).at(&own)?;
         let written = async { self.write(&path, name.first, &mut records).await?.seal().await };
         match written.await {
@@ -77,7 +78,8 @@ impl Archive {
     /// Renames the file durably to its final name, and returns the archive with the new generation. No other segment
     /// may be installed or removed meanwhile.
     pub(crate) async fn install(&self, rewritten: &RewrittenSegment) -> Result<Self, SegmentError> {
-        let (dir, RewrittenSegment { sealed, path }) = (&self.dir, rewritten);
+        let dir = &self.dir;
+        let RewrittenSegment { sealed, path } = rewritten;
         dir.files.rename(path, &dir.path(sealed.name())).at(path)?;
         dir.files.sync_dir(&dir.path).await.at(&dir.path)?;
         // Any reported corruption was in the replaced files.
@@ -98,7 +100,8 @@ impl Archive {
         let mut archive = self.clone();
         let covered = self.covered_by(&sealed);
         if !covered.is_empty() {
-            let (before, after) = (&self.sealed[..covered.start], &self.sealed[covered.end..]);
+            let before = &self.sealed[..covered.start];
+            let after = &self.sealed[covered.end..];
             archive.sealed = Arc::new([before, &[sealed], after].concat());
         }
         archive

@@ -82,7 +82,8 @@ type Hasher = BuildHasherDefault<DefaultHasher>;
 
 impl SegmentDir {
     pub(super) fn new(files: Arc<dyn Files>, dir: PathBuf, options: ArchiveOptions) -> Self {
-        let (capacity, hasher) = (LOCATION_FRAMES_CACHED as u64, Hasher::default());
+        let capacity = LOCATION_FRAMES_CACHED as u64;
+        let hasher = Hasher::default();
         let lifecycle = DefaultLifecycle::default();
         let locations =
             Cache::with(LOCATION_FRAMES_CACHED, capacity, UnitWeighter, hasher, lifecycle);

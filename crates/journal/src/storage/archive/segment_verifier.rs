@@ -47,7 +47,8 @@ impl SegmentVerifier {
             self.block = Some((Block::read(reader, &frame)?, frame.at..frame.end()));
             return self.next_in_block(reader);
         }
-        let (at, bytes) = (frame.at, record(reader, frame, self.next())?);
+        let at = frame.at;
+        let bytes = record(reader, frame, self.next())?;
         self.read.push_plain(at, &bytes);
         Ok(())
     }

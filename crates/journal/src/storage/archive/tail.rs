@@ -99,7 +99,8 @@ impl TailSegment {
     pub(super) fn push_block(&mut self, frame: Range<u64>, head: &BlockHead) {
         (0..head.count).for_each(|_| self.locations.push(frame.start));
         self.record_bytes += head.record_bytes;
-        (self.hash, self.end) = (head.hash, frame.end);
+        self.hash = head.hash;
+        self.end = frame.end;
     }
 
     /// The offset of its last record; one below `first` if it is empty.

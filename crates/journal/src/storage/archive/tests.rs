@@ -214,7 +214,8 @@ async fn corruption_is_reported_with_file_and_byte() {
     let fixture = Fixture::new();
     let archive = append(&append(&fixture.empty(), 1500).await, 4).await;
     let manifest = ArchiveManifest::decode(archive.manifest()).expect("a manifest");
-    let (sealed, tail) = (manifest.sealed[1], manifest.tail);
+    let sealed = manifest.sealed[1];
+    let tail = manifest.tail;
     let path = archive.dir.path(sealed.name());
     let reader = archive.dir.open(sealed.name()).expect("a segment");
     let (start, end) = sealed.locate(&archive.dir, &reader, sealed.first + 5).expect("a place");

@@ -68,7 +68,8 @@ impl ReferencedSegments {
         };
         let mut references = references.clone();
         references.sort_by_key(|reference| reference.last);
-        let (reader, first) = (self.dir.open(name)?, name.first);
+        let reader = self.dir.open(name)?;
+        let first = name.first;
         let mut scan = reader.scan();
         let mut verifier = SegmentVerifier::new(first);
         for reference in &references {
@@ -77,7 +78,8 @@ impl ReferencedSegments {
         }
         let last = references.last().map_or(first, |reference| reference.last);
         let records = counted_noun(verifier.read.locations.len(), "record");
-        let (mut found, end) = (format!("{records}, offsets {first} to {last}"), verifier.read.end);
+        let mut found = format!("{records}, offsets {first} to {last}");
+        let end = verifier.read.end;
         if references.iter().any(|reference| reference.is_sealed) {
             // Not the length in the checkpoint, since the file may be another node's copy.
             verifier.check_end(&reader, scan, reader.len()?)?;

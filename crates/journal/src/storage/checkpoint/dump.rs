@@ -53,7 +53,8 @@ pub fn dump_history(
     let newest = newest(&checkpoints).map_err(storage_fault)?;
     let mut decided = LogReplay::after(&checkpoints, newest.as_ref().map(|(read, _)| read))?;
     // The log is read first, since its marks forget events of the checkpoint. It is bounded by the checkpoints.
-    let (mut recent, mut entries) = (Vec::new(), entries);
+    let mut recent = Vec::new();
+    let mut entries = entries;
     let log_end = entries.try_for_each(|delivered| {
         recent.extend(decided.by(&delivered?)?);
         Ok(())

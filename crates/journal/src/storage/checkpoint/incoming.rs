@@ -112,10 +112,7 @@ impl IncomingPieces {
             self.failed_attempts = 0;
         }
         self.next_piece().await.map_err(storage_fault)?;
-        match is_last {
-            true => Err(Fault::new(FaultCode::Unreadable, error.to_string())),
-            false => Ok(()),
-        }
+        if is_last { Err(Fault::new(FaultCode::Unreadable, error.to_string())) } else { Ok(()) }
     }
 }
 

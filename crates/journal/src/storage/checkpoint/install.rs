@@ -47,9 +47,11 @@ impl Staging {
         let local = LocalPieces::of(checkpoints, manifest, current);
         let tables = self.tables(manifest, current, &local, installed).await?;
         let segments = self.segments(manifest, current, &local, installed).await?;
-        let (files, dir) = (Arc::clone(self.files()), checkpoints.history_dir());
+        let files = Arc::clone(self.files());
+        let dir = checkpoints.history_dir();
         let archive = Archive::open(files, dir, checkpoints.options(), &segments.encode())?;
-        let (files, dir) = (Arc::clone(self.files()), checkpoints.index_dir());
+        let files = Arc::clone(self.files());
+        let dir = checkpoints.index_dir();
         Ok(DurableState::new(archive, Index::open(files, dir, &tables)?))
     }
 

@@ -47,7 +47,9 @@ struct PieceFile {
 impl OutgoingPieces {
     /// A transfer without pieces, for the state before the first entry.
     pub(crate) fn none(checkpoints: CheckpointStore, snapshot: LogSnapshot) -> Self {
-        let (pieces, open_files, _pin) = (Vec::new(), Vec::new(), SegmentPin::default());
+        let pieces = Vec::new();
+        let open_files = Vec::new();
+        let _pin = SegmentPin::default();
         Self { checkpoints, snapshot, pieces, open_files, sealed: None, index: None, _pin }
     }
 
@@ -74,7 +76,8 @@ impl OutgoingPieces {
     }
 
     fn open_files(checkpoints: CheckpointStore, manifest: &Manifest) -> Result<Self, SegmentError> {
-        let (_pin, pieces) = (checkpoints.pin_segments(), manifest.pieces());
+        let _pin = checkpoints.pin_segments();
+        let pieces = manifest.pieces();
         let mut open_files = Vec::new();
         for piece in &pieces {
             let opened = match piece {

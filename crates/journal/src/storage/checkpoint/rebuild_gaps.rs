@@ -43,7 +43,8 @@ impl RebuildGap {
         }
         let corrupt = archive.corrupt_segments().segments();
         let gap = |first| {
-            let (checkpoints, name) = (checkpoints.clone(), archive.name_of(first));
+            let checkpoints = checkpoints.clone();
+            let name = archive.name_of(first);
             Some(Self { checkpoints, name, segment: archive.segment(first)? })
         };
         corrupt.into_iter().filter_map(gap).collect::<Vec<_>>()

@@ -46,7 +46,8 @@ impl ReplacementSegment {
     /// Removes the incomplete replacements that a crash has left. Segments that are still corrupt
     /// are requested again.
     pub(crate) fn remove_unfinished(checkpoints: &CheckpointStore) -> Result<(), SegmentError> {
-        let (files, dir) = (checkpoints.files(), checkpoints.history_dir());
+        let files = checkpoints.files();
+        let dir = checkpoints.history_dir();
         remove_with_extension(&**files, &dir, EXTENSION)
     }
 

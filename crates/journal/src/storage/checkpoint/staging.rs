@@ -97,9 +97,10 @@ impl Staging {
                 self.files().remove(&path).at(&path)?;
             }
             let mut staged = self.staged.lock();
-            match piece.is_some() && is_kept {
-                true => staged.names.insert(name),
-                false => staged.names.remove(&name),
+            if piece.is_some() && is_kept {
+                staged.names.insert(name)
+            } else {
+                staged.names.remove(&name)
             };
         }
         Ok(())

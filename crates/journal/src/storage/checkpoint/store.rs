@@ -116,7 +116,8 @@ impl CheckpointStore {
         for dir in [self.history_dir(), self.index_dir(), self.dir.clone()] {
             self.files.sync_dir(&dir).await.at(&dir)?;
         }
-        let (files, options) = (&self.files, self.options.clone());
+        let files = &self.files;
+        let options = self.options.clone();
         Ok(DurableState::new(
             Archive::empty(Arc::clone(files), self.history_dir(), options),
             Index::empty(Arc::clone(files), self.index_dir())?,
@@ -182,7 +183,8 @@ impl CheckpointStore {
 
     async fn read(&self, path: &Path) -> Result<(Checkpoint, DurableState), SegmentError> {
         let (checkpoint, archive) = self.read_archive(path)?;
-        let (files, dir) = (Arc::clone(&self.files), self.index_dir());
+        let files = Arc::clone(&self.files);
+        let dir = self.index_dir();
         let index = match Index::open(files, dir.clone(), &checkpoint.tables) {
             Ok(index) => index,
             Err(error) if matches!(error, SegmentError::Io { .. }) && !error.is_loss() => {
@@ -209,7 +211,8 @@ impl CheckpointStore {
     /// Reads the checkpoint at `path` and its archive, without changes to the files.
     pub(super) fn read_archive(&self, path: &Path) -> Result<(Checkpoint, Archive), SegmentError> {
         let (offset, checkpoint) = self.read_alone(path)?;
-        let (files, options) = (Arc::clone(&self.files), self.options.clone());
+        let files = Arc::clone(&self.files);
+        let options = self.options.clone();
         let archive = Archive::open(files, self.history_dir(), options, &checkpoint.archive)?;
         if archive.last().0 != offset {
             let what = "its offset differs from that of its history";

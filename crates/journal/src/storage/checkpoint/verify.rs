@@ -52,7 +52,8 @@ pub fn verify_history(files: &Arc<dyn Files>, dir: &Path) -> Vec<FileReport> {
             }
             tables.extend(&checkpoint.tables);
             let tables = counted_noun(checkpoint.tables.len() as u64, "table");
-            let (term, index) = (checkpoint.index.term, checkpoint.index.index);
+            let term = checkpoint.index.term;
+            let index = checkpoint.index.index;
             Ok(format!("offset {offset}, entry {index} of term {term}, {tables}"))
         });
         reports.push(FileReport::new(path, found));

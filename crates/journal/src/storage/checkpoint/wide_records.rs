@@ -52,7 +52,8 @@ impl WideRecords {
         let events = record.links.len();
         let shared = Arc::new(SharedRecord { record, by_stream: OnceLock::new() });
         if events >= WIDE_EVENTS {
-            let (mut kept, bytes) = (self.0.lock(), encoded + EVENT_BYTES * events);
+            let mut kept = self.0.lock();
+            let bytes = encoded + EVENT_BYTES * events;
             if kept.by_offset.insert(offset, shared.clone()).is_none() {
                 kept.order.push_back((offset, bytes));
                 kept.bytes += bytes;

@@ -48,7 +48,8 @@ pub(crate) struct MarkLookups {
 impl MarkLookups {
     /// Begins to look up the marks that may concern `events`.
     pub(crate) fn of(heads: &Heads, events: &[RecordedEvent]) -> Self {
-        let (mut lookups, mut kept) = (Vec::new(), FixedMap::default());
+        let mut lookups = Vec::new();
+        let mut kept = FixedMap::default();
         for meta in events.iter().map(|event| &event.meta) {
             let offset = meta.position.offset;
             if offset <= heads.forgotten_upto() && kept.insert(meta.stream.clone(), 0).is_none() {

@@ -47,7 +47,8 @@ impl RecordRange<'_> {
             self.changes.dedup_by(|older, newest| older.0 == newest.0);
         }
         let live = self.changes.iter().filter(|(_, head)| head.is_some()).count();
-        let (mut records, mut next) = (Vec::with_capacity(live.min(self.limit)), self.unread);
+        let mut records = Vec::with_capacity(live.min(self.limit));
+        let mut next = self.unread;
         for (key, head) in self.changes {
             match head {
                 _ if next.as_ref().is_some_and(|next| key >= *next) => break,
@@ -60,7 +61,8 @@ impl RecordRange<'_> {
     }
 
     fn add_memtable(&mut self, memtable: &Memtable) {
-        let (keys, prefix) = (memtable.record_keys.range(&self.from..), self.prefix);
+        let keys = memtable.record_keys.range(&self.from..);
+        let prefix = self.prefix;
         let mut keys = keys.take_while(|key| key.as_str().starts_with(prefix));
         for key in keys.by_ref().take(self.limit) {
             self.changes.push((key.clone(), memtable.state.get_record(key)));
@@ -73,7 +75,8 @@ impl RecordRange<'_> {
             Ok(name) => Ok(StreamName::from_stored(name)),
             Err(_) => Err(index.foreign("invalid record key")),
         };
-        let (prefix, from) = (key(RECORD, self.prefix), key(RECORD, self.from.as_str()));
+        let prefix = key(RECORD, self.prefix);
+        let from = key(RECORD, self.from.as_str());
         for range in index.ranges(&prefix, &from, self.limit)? {
             for (key, value) in range.changes {
                 let head = value.map(|value| decode_record(index, value)).transpose()?;

@@ -25,7 +25,8 @@ async fn record_is_found_in_memtables_and_index() {
     let dir = tempfile::tempdir().expect("a directory");
     let index = Index::empty(Arc::new(Disk), dir.path().to_owned()).expect("an index");
     let mut heads = Heads::on_disk(index.clone());
-    let (key, gone) = (StreamName::new("r", "1"), StreamName::new("r", "2"));
+    let key = StreamName::new("r", "1");
+    let gone = StreamName::new("r", "2");
     assert_eq!(found(&heads, &key), None);
     heads.put_record(&key, head(1));
     heads.put_record(&gone, head(1));

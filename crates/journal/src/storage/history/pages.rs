@@ -45,7 +45,9 @@ impl History {
     /// this history.
     pub(crate) fn page_back(&self, last: Offset, filter: &Filter, limit: usize) -> Page {
         let mut page = Page { events: Vec::new(), upto: last.next() };
-        let (mut end, mut bytes, mut scanned) = (self.events_end(last), 0, 0);
+        let mut end = self.events_end(last);
+        let mut bytes = 0;
+        let mut scanned = 0;
         while page.upto > self.base.next() {
             let offset = Offset(page.upto.0 - 1);
             let Some(effect) = self.stored(offset) else { break };
@@ -81,7 +83,8 @@ impl History {
         let turn_end = walk.passed + SCAN_MAX;
         let mut next = self.events.get(last);
         while let Some(newest) = next {
-            let (offset, effect) = (self.offset_at(newest.effect), newest.effect);
+            let offset = self.offset_at(newest.effect);
+            let effect = newest.effect;
             if walk.passed >= turn_end {
                 return WalkEnd::Paused(offset);
             }
@@ -89,9 +92,11 @@ impl History {
             let recorded = |event: &StoredEvent| {
                 stored.map(|effect| self.recorded_in(stream.clone(), event, effect))
             };
-            let (mut events, mut count) = (Vec::new(), 0);
+            let mut events = Vec::new();
+            let mut count = 0;
             if walk.part.is_some() && newest.index as usize >= WIDE_EVENTS {
-                let (start, by_stream) = (self.events_at(offset).start, self.by_stream(offset));
+                let start = self.events_at(offset).start;
+                let by_stream = self.by_stream(offset);
                 let event = |place: usize| self.event(start + place);
                 let own = by_stream.of(stream.as_str(), |place| self.stream_of(start + place));
                 for place in
@@ -132,7 +137,8 @@ impl History {
         limit: usize,
     ) -> Option<(Vec<RecordedEvent>, Option<u32>)> {
         let offset = scan.next_offset();
-        let (effect, all) = (self.stored(offset)?, self.events_at(offset));
+        let effect = self.stored(offset)?;
+        let all = self.events_at(offset);
         let event = |place: usize| self.event(all.start + place);
         let (places, rest) =
             next_part((scan, limit), offset, all.len(), |it| (event(it).index, event(it).version));

@@ -64,7 +64,8 @@ pub(super) fn put(block: &mut Vec<u8>, key: &[u8], value: Option<&[u8]>) {
 #[inline]
 pub(super) fn change_at(block: &[u8], at: usize) -> Option<ChangeRange> {
     let mut lengths = block.get(at..at + 8)?;
-    let (key, value) = (lengths.get_u32_le() as usize, lengths.get_u32_le());
+    let key = lengths.get_u32_le() as usize;
+    let value = lengths.get_u32_le();
     let key = at + 8..at + 8 + key;
     let value = (value != DELETED).then(|| key.end..key.end + value as usize);
     let place = ChangeRange { key, value };

@@ -166,7 +166,8 @@ impl TableBuilder {
         self.writer.push(TRAILER, 0, &[&footer_at.to_le_bytes()]);
         self.writer.seal();
         self.writer.commit().await?;
-        let (reader, bytes) = (self.writer.reader().clone(), self.writer.end());
+        let reader = self.writer.reader().clone();
+        let bytes = self.writer.end();
         let filter = std::mem::replace(&mut self.filter, TableFilter::spread(0));
         Ok(Table {
             name: self.name,

@@ -105,7 +105,8 @@ mod tests {
     #[test]
     fn keys_with_equal_beginnings_are_sorted_and_their_first_changes_count() {
         let mut random = Random::new(1);
-        let (mut changes, mut expected) = (Changes::default(), BTreeMap::new());
+        let mut changes = Changes::default();
+        let mut expected = BTreeMap::new();
         for number in 0..6000_u32 {
             // Zeros look like the padding of a short key.
             let mut key = vec![0; random.below(70)];

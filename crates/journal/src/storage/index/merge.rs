@@ -48,7 +48,8 @@ impl Merge {
         bytes: u64,
         is_expired: IsExpired<'_>,
     ) -> Result<bool, SegmentError> {
-        let (mut merged, mut older) = (0, OlderTables::new(older));
+        let mut merged = 0;
+        let mut older = OlderTables::new(older);
         loop {
             let is_done = self.merge(&mut older, &mut merged, bytes, is_expired)?;
             older.check_exact(self.output.options)?;
@@ -74,7 +75,8 @@ impl Merge {
             let Some((_, newest)) = heads.min() else { return Ok(true) };
             let (cursor, others) = self.cursors[newest..].split_first_mut().expect("it has a key");
             let Some(change) = &cursor.next else { return Ok(true) };
-            let (key, value) = (change.key(&cursor.block), change.value(&cursor.block));
+            let key = change.key(&cursor.block);
+            let value = change.value(&cursor.block);
             if value.map_or_else(|| older.may_have_value(key), |value| !is_expired(key, value)) {
                 self.output.push(key, value);
             }
@@ -91,7 +93,8 @@ impl TableCursor {
     fn open(table: &Arc<Table>) -> Result<Self, SegmentError> {
         let reader = &table.reader;
         let scan = reader.scan_between(reader.start(), table.footer.blocks_end);
-        let (table, block) = (Arc::clone(table), Bytes::new());
+        let table = Arc::clone(table);
+        let block = Bytes::new();
         let mut cursor = Self { table, scan, block, blocks: 0, next: None };
         cursor.step()?;
         Ok(cursor)
@@ -115,7 +118,8 @@ impl TableCursor {
             if frame.kind != BLOCK || frame.position != self.blocks as u64 {
                 return Err(reader.corrupt(frame.at, "unexpected block"));
             }
-            (self.block, at) = (frame.payload, 0);
+            self.block = frame.payload;
+            at = 0;
             self.blocks += 1;
         }
         let next = block::change_at(&self.block, at);

@@ -32,7 +32,8 @@ impl Index {
 
 impl Table {
     fn range(&self, prefix: &[u8], from: &[u8], limit: usize) -> Result<TableRange, SegmentError> {
-        let (mut range, mut bytes) = (TableRange::default(), 0);
+        let mut range = TableRange::default();
+        let mut bytes = 0;
         for number in self.footer.block_with(from).unwrap_or(0)..self.footer.blocks {
             let block = self.block(number)?;
             let mut at = 0;

@@ -68,7 +68,8 @@ impl Table {
     pub(super) fn of(reader: SegmentReader) -> Result<Self, SegmentError> {
         let name = TableName(reader.head().first);
         let bytes = reader.len()?;
-        let (trailer, seal) = (frame_bytes(8), frame_bytes(0));
+        let trailer = frame_bytes(8);
+        let seal = frame_bytes(0);
         let at = bytes.checked_sub(trailer + seal).filter(|at| *at >= reader.start());
         let at = at.ok_or_else(|| reader.corrupt(bytes, "the file is incomplete"))?;
         let mut trailer = reader.read_within(at, trailer as usize)?;

@@ -57,9 +57,10 @@ impl TableCheck {
         // The table gets its local name when the snapshot is installed.
         let TableFingerprint { length, hash, .. } = Table::of(reader.clone())?.fingerprint();
         let is_it = (length, hash) == (self.expected.length, self.expected.hash);
-        match is_it && hash == self.hash {
-            true => Ok(()),
-            false => Err(reader.corrupt(has, "it is not the expected table")),
+        if is_it && hash == self.hash {
+            Ok(())
+        } else {
+            Err(reader.corrupt(has, "it is not the expected table"))
         }
     }
 }

@@ -58,7 +58,8 @@ impl TableDir {
         let names = list_if_found(&*files, &dir).at(&dir)?;
         let last = names.iter().filter_map(|name| number(name)).max();
         let next = Arc::new(AtomicU64::new(last.map_or(1, |last| last + 1)));
-        let (doubts, paused) = (Arc::default(), Mutex::default());
+        let doubts = Arc::default();
+        let paused = Mutex::default();
         Ok(Self { files, path: dir, options, next, doubts, paused })
     }
 

@@ -93,13 +93,16 @@ fn check(index: &Index, model: &Model, keys: usize) {
 async fn index_equals_a_map_across_merges_and_restarts() {
     const KEYS: usize = 3000;
     for seed in 0..2 {
-        let (fixture, mut random) = (Fixture::new(), Random::new(seed));
-        let (mut index, mut model) = (fixture.empty(), Model::new());
+        let fixture = Fixture::new();
+        let mut random = Random::new(seed);
+        let mut index = fixture.empty();
+        let mut model = Model::new();
         let mut sliced = false;
         for round in 0..60 {
             let count = 1 + random.below(400);
             let batch = batch(&mut random, KEYS, count);
-            let (before, old) = (model.clone(), index.clone());
+            let before = model.clone();
+            let old = index.clone();
             model.extend(batch.clone());
             index = with(&old, &batch).await;
             let running = index.dir.take_merge();
@@ -135,7 +138,9 @@ async fn compaction_bounds_tables_and_write_amplification() {
         Options { merge_bytes_min: 24_000, merge_factor: 8, tier_bytes: 6_000, ..OPTIONS };
     let mut index =
         Index::with_options(Arc::clone(&fixture.files), fixture.dir(), options).expect("empty");
-    let (mut most, mut changed, mut written) = (0, 0, 0);
+    let mut most = 0;
+    let mut changed = 0;
+    let mut written = 0;
     for round in 0..250 {
         let keys = (0..100).map(|number| (key(number * 250 + round), Some(key(round))));
         let before = index.tables();
@@ -265,7 +270,8 @@ async fn index_is_unchanged_after_a_full_disk() {
     let disk = Arc::new(FullDisk::new(u64::MAX));
     let fixture = Fixture::on(disk.clone());
     let mut random = Random::new(5);
-    let (mut index, mut model) = (fixture.empty(), Model::new());
+    let mut index = fixture.empty();
+    let mut model = Model::new();
     let mut rejected = 0;
     for round in 0..60 {
         let batch = batch(&mut random, 1000, 200);
@@ -294,9 +300,11 @@ async fn tier_that_exceeds_the_size_of_a_table_is_merged_in_parts() {
     let real = &index.tables[0];
     let next_group = |gib: &[u64]| {
         let table = |gib: &u64| {
-            let (reader, footer) = (real.reader.clone(), real.footer.clone());
+            let reader = real.reader.clone();
+            let footer = real.footer.clone();
             let filter = TableFilter::spread(0);
-            let (name, is_corrupt) = (real.name, false.into());
+            let name = real.name;
+            let is_corrupt = false.into();
             let tallies = Vec::new();
             Arc::new(Table {
                 name,

@@ -44,8 +44,11 @@ fn table(dir: &TableDir, name: TableName) -> Result<String, SegmentError> {
     let table = Table::open(dir, name)?;
     let reader = &table.reader;
     let mut scan = reader.scan();
-    let (mut blocks, mut count, mut deleted) = (0, 0u64, 0u64);
-    let (mut last, mut hash) = (Vec::new(), 0);
+    let mut blocks = 0;
+    let mut count = 0u64;
+    let mut deleted = 0u64;
+    let mut last = Vec::new();
+    let mut hash = 0;
     let at_end = loop {
         let Some(frame) = scan.next()? else { break scan.at() };
         let corrupt = |what| Err(reader.corrupt(frame.at, what));
@@ -85,7 +88,8 @@ fn table(dir: &TableDir, name: TableName) -> Result<String, SegmentError> {
     }
     match scan.tail()? {
         Tail::Sealed { end } if end == table.bytes && count == table.footer.count => {
-            let (keys, blocks) = (counted_noun(count, "key"), counted_noun(blocks as u64, "block"));
+            let keys = counted_noun(count, "key");
+            let blocks = counted_noun(blocks as u64, "block");
             Ok(format!("{keys}, {deleted} of them deleted, {blocks}"))
         }
         _ => Err(reader.corrupt(at_end, "frames are missing")),

@@ -192,6 +192,8 @@ impl Record {
             }
         }
         self.removed.answer = true;
-        (effect.payload_hash, effect.digest, self.key_expires_ms) = (0, 0, 0);
+        effect.payload_hash = 0;
+        effect.digest = 0;
+        self.key_expires_ms = 0;
     }
 }

@@ -4,7 +4,8 @@ use super::frame::ALIGN;
 
 /// The bytes of a file or of a piece of one, with its compressed blocks expanded, for tests that search a disk.
 pub fn decompressed(file: &[u8]) -> Vec<u8> {
-    let (mut plain, mut copied) = (Vec::new(), 0);
+    let mut plain = Vec::new();
+    let mut copied = 0;
     for at in (0..file.len()).step_by(ALIGN as usize) {
         if at >= copied
             && file[at..].first_chunk() == Some(&MAGICNUMBER.to_le_bytes())

@@ -47,7 +47,8 @@ impl PayloadReader {
             Err(error) if error.is_not_found() => return Ok(None),
             file => file?,
         };
-        let (mut parts, mut at) = (VecDeque::new(), file.start());
+        let mut parts = VecDeque::new();
+        let mut at = file.start();
         loop {
             let mut header = [0; FRAME_BYTES];
             file.fill(&mut header, at)?;

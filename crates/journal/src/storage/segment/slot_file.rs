@@ -121,12 +121,14 @@ impl SlotFile {
         assert!(record.len() <= RECORD_MAX, "a record of {} bytes exceeds the slot", record.len());
         let slot = 1 - self.synced;
         let at = SLOTS[slot];
-        let (number, mut frame) = (self.number + 1, Vec::with_capacity(FRAME_BYTES + record.len()));
+        let number = self.number + 1;
+        let mut frame = Vec::with_capacity(FRAME_BYTES + record.len());
         put(&mut frame, self.reader.head.salt, at, FrameKind::OWNER, number, &[record]);
         // A failed write may leave a partial record.
         self.newest = self.synced;
         self.reader.file.write_at(&frame, at).at(&self.reader.path)?;
-        (self.number, self.newest) = (number, slot);
+        self.number = number;
+        self.newest = slot;
         Ok(())
     }
 
@@ -138,7 +140,8 @@ impl SlotFile {
         // After a failed sync, the page cache may report unwritten data as clean.
         let newest = std::mem::replace(&mut self.newest, self.synced);
         self.reader.file.sync().await.at(&self.reader.path)?;
-        (self.newest, self.synced) = (newest, newest);
+        self.newest = newest;
+        self.synced = newest;
         Ok(())
     }
 }

@@ -177,9 +177,10 @@ impl SegmentWriter {
         write_padded(&self.reader, &mut self.batch, padding, self.end)?;
         self.marked = self.synced;
         self.end += self.batch.len() as u64;
-        match self.unsynced.is_empty() {
-            true => std::mem::swap(&mut self.unsynced, &mut self.batch),
-            false => self.unsynced.append(&mut self.batch),
+        if self.unsynced.is_empty() {
+            std::mem::swap(&mut self.unsynced, &mut self.batch)
+        } else {
+            self.unsynced.append(&mut self.batch)
         }
         Ok(())
     }

@@ -56,7 +56,8 @@ impl Summary<Causes> {
     /// Takes the blocks without a match out of `search`, from the one with its next effect on.
     pub(super) fn narrow(&self, search: &mut EffectSearch) {
         let hashes = |ids: &BTreeSet<MessageId>| ids.iter().copied().map(hash).collect::<Vec<_>>();
-        let (ids, causes) = (hashes(&search.ids), hashes(&search.causes));
+        let ids = hashes(&search.ids);
+        let causes = hashes(&search.causes);
         let has_none = |(_, block): &&(u64, Causes)| {
             !ids.iter().any(|id| block.ids.may_contain(*id))
                 && !causes.iter().any(|id| block.causes.may_contain(*id))

@@ -52,10 +52,12 @@ fn stores_conform_unless_they_ignore_conditions() {
 #[test]
 fn restore_downloads_once_reports_progress_and_finds_corruption() {
     catga_virtual_host::run(1, async |host| {
-        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, backups) = Bucket::with_backups();
         fixture.append(100_000).await;
         let backup = fixture.back_up_after(0, &backups).await;
-        let (files, reports) = (host.files(), Arc::new(Mutex::new(Vec::new())));
+        let files = host.files();
+        let reports = Arc::new(Mutex::new(Vec::new()));
         let noted = Arc::clone(&reports);
         let backups = backups.on_progress(move |done, all| noted.lock().push((done, all)));
         check_restored_from(&backups, &files, Which::Latest, &fixture.entries).await;
@@ -79,12 +81,14 @@ fn restore_downloads_once_reports_progress_and_finds_corruption() {
 #[test]
 fn restore_outlasts_an_outage_at_each_of_its_first_reads() {
     catga_virtual_host::run(1, async |host| {
-        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, backups) = Bucket::with_backups();
         fixture.back_up_after(0, &backups).await;
         let last = fixture.back_up_after(1, &backups.clone().with_erased(list_of(&["ann"]))).await;
         let requests_with = |outage_at| {
             let mut state = bucket.state.lock();
-            (state.requests, state.outage_at) = (0, outage_at);
+            state.requests = 0;
+            state.outage_at = outage_at;
             drop(state);
             let whole = backups.whole(&host.files(), Which::Before(last.at)).expect("it is whole");
             assert!(whole.erased_people().expect("the list").ids().eq(["ann"]));
@@ -106,8 +110,10 @@ fn restore_outlasts_an_outage_at_each_of_its_first_reads() {
 #[test]
 fn backups_are_thinned_and_selected_with_few_requests() {
     catga_virtual_host::run(1, async |_| {
-        let (mut fixture, (bucket, manual)) = (Fixture::new(1).await, Bucket::with_backups());
-        let (files, thinned) = (fixture.files(), manual.clone().thinned());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, manual) = Bucket::with_backups();
+        let files = fixture.files();
+        let thinned = manual.clone().thinned();
         // Backup N is made N and a half hours after a midnight.
         fixture.host.set_wall(Timestamp::from_millis(30_000 * 86_400_000 + 1_800_000));
         let mut made = vec![fixture.back_up_after(1, &manual).await];
@@ -137,7 +143,8 @@ fn backups_are_thinned_and_selected_with_few_requests() {
 #[test]
 fn scheduled_backups_store_missing_and_refused_pieces_again() {
     catga_virtual_host::run(1, async |host| {
-        let (mut fixture, files) = (Fixture::new(1).await, host.files());
+        let mut fixture = Fixture::new(1).await;
+        let files = host.files();
         let bucket = Arc::new(DirectoryObjects::new(host.files(), "/bucket"));
         let backups = Backups::new("/bucket").in_objects(bucket.clone()).thinned();
         fixture.append(100_000).await;
@@ -160,8 +167,10 @@ fn scheduled_backups_store_missing_and_refused_pieces_again() {
 #[test]
 fn pieces_outlive_their_manifest_by_a_day() {
     catga_virtual_host::run(1, async |host| {
-        let (mut fixture, (_, backups)) = (Fixture::new(1).await, Bucket::with_backups());
-        let (files, backups) = (host.files(), backups.keep(1));
+        let mut fixture = Fixture::new(1).await;
+        let (_, backups) = Bucket::with_backups();
+        let files = host.files();
+        let backups = backups.keep(1);
         fixture.back_up_after(0, &backups).await;
         let running = backups.whole(&files, Which::Latest).expect("it is whole");
         // Seals the growing segment, whose pieces the later backups would share.
@@ -180,7 +189,8 @@ fn pieces_outlive_their_manifest_by_a_day() {
 fn stalled_backup_starts_over_after_others_have_overtaken_it() {
     for (part, keep) in [(".backup", 9), (".backup", 1), ("pieces/", 1), ("probe", 1)] {
         catga_virtual_host::run(1, async |_| {
-            let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+            let mut fixture = Fixture::new(1).await;
+            let (bucket, backups) = Bucket::with_backups();
             fixture.back_up_after(0, &backups).await;
             fixture.append(10).await;
             let slow = fixture.begin(backups.clone());
@@ -200,7 +210,8 @@ fn stalled_backup_starts_over_after_others_have_overtaken_it() {
 #[test]
 fn lost_answers_and_outages_harm_no_backup() {
     catga_virtual_host::run(1, async |_| {
-        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, backups) = Bucket::with_backups();
         bucket.state.lock().loses_answers = true;
         assert_eq!(fixture.back_up_after(0, &backups).await.number, 1);
         fixture.append(10).await;
@@ -217,7 +228,8 @@ fn lost_answers_and_outages_harm_no_backup() {
 #[test]
 fn racing_writers_lose_no_erased_person() {
     catga_virtual_host::run(1, async |_| {
-        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, backups) = Bucket::with_backups();
         let with = |id| backups.clone().with_erased(list_of(&[id]));
         fixture.back_up_after(0, &backups).await;
         fixture.back_up_after(0, &with("ann")).await;
@@ -242,7 +254,8 @@ fn racing_writers_lose_no_erased_person() {
 #[test]
 fn unreadable_manifest_keeps_all_pieces_and_degrades_the_replica() {
     catga_virtual_host::run(1, async |_| {
-        let (mut fixture, (bucket, backups)) = (Fixture::new(1).await, Bucket::with_backups());
+        let mut fixture = Fixture::new(1).await;
+        let (bucket, backups) = Bucket::with_backups();
         fixture.back_up_after(0, &backups).await;
         let intact = bucket.get("00000001.backup", None).expect("the manifest");
         bucket.put("00000001.backup", "corrupt".into()).await.expect("stored");

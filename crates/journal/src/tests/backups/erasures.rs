@@ -13,7 +13,8 @@ pub(super) fn list_of(ids: &[&str]) -> ErasedPeople {
 fn missing_or_outdated_list_is_reported_and_stops_the_restore_of_earlier_backups() {
     catga_virtual_host::run(1, async |_| {
         let fixture = Fixture::new(1).await;
-        let (files, dir) = (fixture.files(), Path::new(DIR));
+        let files = fixture.files();
+        let dir = Path::new(DIR);
         let with_both = || Backups::new(DIR).with_erased(list_of(&["ann", "bob"]));
         let whole = |number| Backups::new(DIR).whole(&files, Which::Number(number)).map(drop);
         let check = |what: &str| {

@@ -28,7 +28,8 @@ fn golden_bucket_restores_also_as_a_directory() {
             dir = new.into();
             Box::pin(write(&dir)).await;
         }
-        let (disk, files): (Arc<dyn Files>, _) = (Arc::new(Disk), host.files());
+        let disk: Arc<dyn Files> = Arc::new(Disk);
+        let files = host.files();
         for (backups, into) in [(bucket_in(&dir), "/one"), (Backups::new(&dir), "/other")] {
             assert!(backups.verify(&disk).expect("backups").iter().all(|it| it.found.is_ok()));
             let newest = backups.newest(&disk).expect("read").expect("a backup");
@@ -59,7 +60,8 @@ fn golden_stamps_match_their_journal() {
         }
         let whole = bucket_in(&dir).whole(&disk, Which::Latest).expect("it is whole");
         whole.restore(&host.files(), "/data".as_ref(), 7).await.expect("restored");
-        let (journal, backup) = (open(&host, 7).await.expect("it opens"), whole.backup());
+        let journal = open(&host, 7).await.expect("it opens");
+        let backup = whole.backup();
         assert!(backup.stamp.is_some());
         assert_eq!(journal.stamp(backup.position.offset), Ok(backup.stamp));
         let list = whole.erased_people().expect("read").checked(&*journal).await.expect("read");

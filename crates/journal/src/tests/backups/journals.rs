@@ -152,7 +152,8 @@ fn stamps_differ_between_effects_and_outlast_checkpoints_and_compactions() {
     catga_virtual_host::run(1, async |host| {
         let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
         model.append(60).await;
-        let (journal, last) = (model.journal.clone(), model.journal.applied().get());
+        let journal = model.journal.clone();
+        let last = model.journal.applied().get();
         let stamps = || -> Vec<_> {
             (1..=last.0).map(|it| journal.stamp(Offset(it)).expect("readable")).collect()
         };
@@ -172,7 +173,8 @@ fn a_list_of_erased_people_without_a_stamp_keeps_its_offset() {
     catga_virtual_host::run(1, async |host| {
         let mut model = Model::new(model::open(&host, model::on_disk(&host)).await, 1).await;
         model.append(5).await;
-        let (incarnation, last) = (model.journal.incarnation(), model.journal.applied().get());
+        let incarnation = model.journal.incarnation();
+        let last = model.journal.applied().get();
         let mut list = crate::ErasedPeople::default();
         list.extend(["ann".to_owned()], (incarnation, last));
         let list = list.checked(&*model.journal).await.expect("readable");

@@ -89,7 +89,8 @@ async fn writes(journal: &Scripted, offset: u64) -> Vec<String> {
 fn overwritten_writes_go_and_a_backup_of_the_rest_rebuilds_the_index() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
         let mut model = churned(&host).await;
-        let (expected, before) = (records(&model.journal).await, sealed(&model.journal).await);
+        let expected = records(&model.journal).await;
+        let before = sealed(&model.journal).await;
         settle(&host, &mut model).await;
         assert_eq!(writes(&model.journal, 13).await, ["k/pointer/10 0"]);
         let after = sealed(&model.journal).await;
@@ -98,7 +99,8 @@ fn overwritten_writes_go_and_a_backup_of_the_rest_rebuilds_the_index() {
         let plans = model.journal.records("catga.compaction-plan/", "", 100).await;
         assert!(plans.expect("readable").records.len() <= after.len());
 
-        let (backups, other) = (Backups::new("/backups"), machine(2));
+        let backups = Backups::new("/backups");
+        let other = machine(2);
         model.journal.backup(backups.clone(), model.journal.applied().get()).await.expect("made");
         let whole = backups.whole(&host.files(), Which::default()).expect("it is whole");
         whole.restore(&other.files(), "/data".as_ref(), 7).await.expect("restored");
@@ -122,7 +124,8 @@ fn a_compaction_keeps_what_readers_need() {
         let rejected = Effect { key: key("k"), answer, ..model.effect() };
         let answer = RecordedAnswer::Reply("cause".into());
         let caused = Effect { events: vec![event("s/0", 1)], answer, ..model.effect() };
-        let (rejected, caused) = (model.commit(rejected).await, model.commit(caused).await);
+        let rejected = model.commit(rejected).await;
+        let caused = model.commit(caused).await;
         churn(&mut model).await;
         model.pass(2 * DAY_MS);
         settle(&host, &mut model).await;
@@ -172,7 +175,8 @@ fn a_snapshot_brings_merged_segments() {
 #[test]
 fn a_node_keeps_its_merged_segments_if_a_snapshot_has_their_parts() {
     catga_virtual_host::run(1, async |host: Arc<VirtualHost>| {
-        let (mut model, other) = (churned(&host).await, machine(2));
+        let mut model = churned(&host).await;
+        let other = machine(2);
         // The sender cannot compact, since it cannot archive.
         other.disk().fail(Fault::of(Call::Write).every().on(|path| path.starts_with("/cold")));
         let options = ReplicaOptions { archive: Some("/cold".into()), ..on_disk(&other) };
@@ -202,7 +206,8 @@ fn a_peer_repairs_a_segment_that_it_has_merged_into_another() {
         settle(&host, &mut model).await;
         catch_up(&model.journal, &follower);
         host.advance(MINUTE).await;
-        let (own, peer) = (follower.log().repairable(), model.journal.log().repairable());
+        let own = follower.log().repairable();
+        let peer = model.journal.log().repairable();
         let merged = own.damaged().pop().expect("it is noticed");
         assert!(merged.first < corrupt.first, "{merged:?}");
         let part = peer.part(&merged, 0, 1 << 20).expect("an answer").expect("the segment");
@@ -246,13 +251,14 @@ fn after_a_power_failure_during_a_merge_both_checkpoints_rebuild_their_indexes()
             model.commit(effect).await;
             host.disk().record();
             assert!(compact(&host, &mut model).await > 0);
-            let (recording, journal) =
-                (host.disk().recording().expect("it records"), &model.journal);
+            let recording = host.disk().recording().expect("it records");
+            let journal = &model.journal;
             (recording, journal.log().delivered(), records(journal).await, sealed(journal).await)
         });
     for (number, state) in CrashStates::new(recording, 1).random(1).enumerate() {
         catga_virtual_host::run(1, async |clock: Arc<VirtualHost>| {
-            let (host, after) = (VirtualHost::with_disk(1, state.disk), (state.after, state.lost));
+            let host = VirtualHost::with_disk(1, state.disk);
+            let after = (state.after, state.lost);
             host.disk().set_sync_time(Duration::ZERO..=Duration::ZERO);
             let mut checkpoints = host.files().list("/data".as_ref()).expect("listed");
             checkpoints.retain(|name| name.ends_with(".checkpoint") && !name.starts_with('.'));

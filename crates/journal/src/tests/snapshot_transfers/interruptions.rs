@@ -178,7 +178,8 @@ fn recorded(seed: u64) -> Recorded {
         ship_all(&leader, &follower).await;
         let installed = host.disk().recorded();
         let recording = host.disk().recording().expect("it records");
-        let (entries, snapshot) = (leader.entries(), leader.snapshot.upto);
+        let entries = leader.entries();
+        let snapshot = leader.snapshot.upto;
         Recorded { recording, entries, lagging, snapshot, installed }
     })
 }
@@ -186,7 +187,8 @@ fn recorded(seed: u64) -> Recorded {
 #[test]
 fn a_segment_that_is_found_corrupt_during_the_transfer_awaits_its_repair() {
     catga_virtual_host::run(1, async |_| {
-        let (mut leader, host) = (Leader::new(1, 4).await, machine(1));
+        let mut leader = Leader::new(1, 4).await;
+        let host = machine(1);
         let mut options = options_on(&host);
         options.disk = options.disk.map(DiskOptions::with_repair);
         let follower = scripted_replica_on(host.clone(), options).await.expect("a new disk");

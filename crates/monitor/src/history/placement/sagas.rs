@@ -18,7 +18,8 @@ impl Placement<'_> {
         starter: Option<Index>,
     ) -> Index {
         let DecodedSagaEvent { saga: name, step, plan, callee, json, .. } = decoded;
-        let (stream, change) = (&event.meta.stream, event.name.trim_start_matches("catga.saga."));
+        let stream = &event.meta.stream;
+        let change = event.name.trim_start_matches("catga.saga.");
         if !self.sagas.contains_key(stream) {
             self.begin_saga(event, name, starter);
         }
@@ -74,7 +75,8 @@ impl Placement<'_> {
         }
         let step = self.children.get(&(name.command.clone(), name.key.clone())).copied();
         let cause = named(CauseKind::Saga, &name.command, CauseState::Open);
-        let (saga, began) = (Some(NamedSaga::from(name)), Some(first.meta.at.to_string()));
+        let saga = Some(NamedSaga::from(name));
+        let began = Some(first.meta.at.to_string());
         let saga = self.push(step.or(starter), Cause { saga, began, ..cause });
         let run = Run { saga, plans: BTreeMap::new(), steps: BTreeMap::new() };
         self.sagas.insert(first.meta.stream.clone(), run);
@@ -86,14 +88,15 @@ impl Placement<'_> {
         if let Some(known) = run.steps.get(&(step, is_undo)) {
             return Some(*known);
         }
-        let (saga, plan) = (run.saga, run.plans.get(&step)?.clone());
+        let saga = run.saga;
+        let plan = run.plans.get(&step)?.clone();
         let (kind, name, detail) = match plan.kind {
             _ if is_undo => (CauseKind::Compensation, plan.compensation?, plan.name),
             "compensation" | "keep" | "deadline" => return None,
             kind => (CauseKind::Step, plan.name, kind.to_owned()),
         };
-        let (of_saga, cause) =
-            (self.causes[saga].saga.clone(), named(kind, &name, CauseState::Open));
+        let of_saga = self.causes[saga].saga.clone();
+        let cause = named(kind, &name, CauseState::Open);
         let index = self.push(Some(saga), Cause { saga: of_saga, detail: Some(detail), ..cause });
         if let Some(child) = plan.child.filter(|_| !is_undo) {
             self.children.insert((child.command, child.key), index);

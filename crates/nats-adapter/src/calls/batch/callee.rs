@@ -101,7 +101,8 @@ async fn answer_all(
     gathering: Arc<Gathering>,
     mut begun: mpsc::Receiver<Vec<Begun>>,
 ) {
-    let (mut running, mut is_open) = (FuturesUnordered::new(), true);
+    let mut running = FuturesUnordered::new();
+    let mut is_open = true;
     let waker = Waker::from(gathering.clone());
     while is_open || !running.is_empty() {
         tokio::select! {
@@ -130,7 +131,8 @@ fn take_ready(
     fn inbox(reply: &str) -> Option<&str> {
         Some(reply.rsplit_once('.')?.0)
     }
-    let (mut context, mut by_inbox) = (Context::from_waker(waker), Vec::<(Subject, Vec<_>)>::new());
+    let mut context = Context::from_waker(waker);
+    let mut by_inbox = Vec::<(Subject, Vec<_>)>::new();
     while let Poll::Ready(Some((reply, part))) =
         pin!(unconstrained(running.next())).poll(&mut context)
     {

@@ -137,7 +137,8 @@ impl Batcher {
 
     /// Starts the tasks, which end with the connection. Returns the inbox; none during an outage.
     fn start(self: &Arc<Self>, connection: &NatsConnection) -> Option<String> {
-        let (link, inbox) = (connection.link(), connection.client().new_inbox());
+        let link = connection.link();
+        let inbox = connection.client().new_inbox();
         let answers = link.subscribe(format!("{inbox}.*")).ok()?;
         connection.thread().spawn(self.clone().send_all(link.clone()));
         connection.thread().spawn(self.clone().receive_all(answers, link.losses()));
@@ -158,7 +159,8 @@ impl Batcher {
         let client = link.client();
         for (parts, message) in format::pack(parts, client.max_payload()) {
             let batch = parts[0].number;
-            let (subject, reply) = (target.clone(), format!("{}.{batch}", route.inbox));
+            let subject = target.clone();
+            let reply = format!("{}.{batch}", route.inbox);
             let headers = format::request_headers();
             let publish = client.publish_with_reply_and_headers(subject, reply, headers, message);
             // No answer can come first: this thread writes the message, and reads the answers.

@@ -74,12 +74,14 @@ pub(super) fn pack(
     max_payload: usize,
 ) -> impl Iterator<Item = (&[EncodedPart], Bytes)> {
     std::iter::from_fn(move || {
-        let (mut count, mut bytes) = (1, parts.first()?.message_bytes());
+        let mut count = 1;
+        let mut bytes = parts.first()?.message_bytes();
         while let Some(next) = parts.get(count)
             && count < PARTS_MAX
             && bytes + next.bytes.len() <= shared_bytes(max_payload)
         {
-            (count, bytes) = (count + 1, bytes + next.bytes.len());
+            count = count + 1;
+            bytes = bytes + next.bytes.len();
         }
         let packed = parts.split_off(..count)?;
         let mut message = Vec::with_capacity(bytes);
@@ -91,7 +93,8 @@ pub(super) fn pack(
 
 /// The parts of a message; none if any of it is malformed.
 pub(super) fn unpack(message: &[u8]) -> Option<Vec<Part>> {
-    let (mut rest, mut parts) = (Reader(message.strip_prefix(&[FORMAT])?), Vec::new());
+    let mut rest = Reader(message.strip_prefix(&[FORMAT])?);
+    let mut parts = Vec::new();
     while parts.len() < PARTS_MAX {
         parts.push(rest.part()?);
         if rest.0.is_empty() {
@@ -136,7 +139,8 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn part(&mut self) -> Option<Part> {
-        let (number, status) = (self.number()?, self.number()?.try_into().ok()?);
+        let number = self.number()?;
+        let status = self.number()?.try_into().ok()?;
         let count = self.length().filter(|count| *count <= HEADERS_MAX)?;
         let mut headers = Vec::with_capacity(count);
         for _ in 0..count {

@@ -7,7 +7,8 @@ use catga_fuzz::Choices;
 use super::format::{EncodedPart, PARTS_MAX, Part, pack, shared_bytes, unpack};
 
 fn part(choices: &mut Choices<'_>) -> Part {
-    let (number, status) = (choices.number(), choices.number() as u16);
+    let number = choices.number();
+    let status = choices.number() as u16;
     let names = ["Catga-Version", "traceparent", "a"];
     let mut headers = Headers::default();
     for name in &names[..choices.below(names.len() + 1)] {

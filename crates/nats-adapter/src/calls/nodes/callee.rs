@@ -42,11 +42,13 @@ impl NodeAddress {
         application: &str,
         host: Option<Arc<dyn Host>>,
     ) -> Result<Self, RequestError> {
-        let (secrets, losses) = (RandomState::new(), link.losses());
+        let secrets = RandomState::new();
+        let losses = link.losses();
         let id = secrets.hash_one(0);
         let calls = Some(link.subscribe(wire::node_calls(application, id))?);
         let pings = link.subscribe(wire::pings(application, "*"))?;
-        let (link, application) = (link.clone(), application.to_owned());
+        let link = link.clone();
+        let application = application.to_owned();
         Ok(Self { link, application, host, id, secrets, pings, losses, calls })
     }
 
@@ -78,7 +80,8 @@ impl NodeAddress {
     fn renew(&mut self) {
         let id = self.secrets.hash_one(self.id);
         if let Some(calls) = self.link.subscribe_later(wire::node_calls(&self.application, id)) {
-            (self.id, self.calls) = (id, Some(calls));
+            self.id = id;
+            self.calls = Some(calls);
         }
     }
 
@@ -118,14 +121,16 @@ impl Permits {
         reply: Subject,
     ) {
         // If one cannot be sent, the caller repeats its proof.
-        let (client, subject) = (link.client(), subject.to_owned());
+        let client = link.client();
+        let subject = subject.to_owned();
         let _ = link.enqueue(client.publish(wire::claims(application), subject.into()));
         let _ = link.enqueue(client.publish(reply, Bytes::new()));
     }
 
     /// Notes the `subject` that a node has announced.
     pub(in crate::calls) fn add(&mut self, subject: &[u8]) {
-        let (now, time) = (Instant::now(), wire::permit_time(&String::from_utf8_lossy(subject)));
+        let now = Instant::now();
+        let time = wire::permit_time(&String::from_utf8_lossy(subject));
         if self.0.len() >= self.0.capacity().min(PERMITS_MAX) {
             self.0.retain(|_, until| *until > now);
         }

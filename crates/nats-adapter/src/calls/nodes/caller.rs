@@ -53,7 +53,8 @@ impl Callees {
         application: &str,
     ) -> Result<Arc<Self>, ()> {
         let host = Arc::new(connection.spawn(async { TokioHost::current() }).await.map_err(drop)?);
-        let (link, application) = (connection.link().clone(), application.to_owned());
+        let link = connection.link().clone();
+        let application = application.to_owned();
         let inbox = format!("{}.nodes", link.client().new_inbox());
         let answers = link.subscribe(inbox.clone()).map_err(drop)?;
         let (rosters, proofs) = Default::default();
@@ -68,10 +69,12 @@ impl Callees {
             return None;
         }
         let new = || {
-            let (link, subject) = (self.link.clone(), wire::pings(callee, &self.application));
+            let link = self.link.clone();
+            let subject = wire::pings(callee, &self.application);
             let inbox = self.inbox.replace('*', callee);
             let ping = move |_: &Arc<Roster>| {
-                let (subject, inbox) = (subject.clone(), inbox.clone());
+                let subject = subject.clone();
+                let inbox = inbox.clone();
                 // A round without any answer counts against no node.
                 let _ =
                     link.enqueue(link.client().publish_with_reply(subject, inbox, Bytes::new()));
@@ -107,7 +110,8 @@ impl Callees {
     }
 
     async fn receive_all(self: Arc<Self>, mut answers: Subscriber) {
-        let (mut losses, mut denials) = (self.link.losses(), self.link.denials());
+        let mut losses = self.link.losses();
+        let mut denials = self.link.denials();
         loop {
             tokio::select! {
                 biased;
@@ -145,7 +149,9 @@ async fn prove(
     (callee, subject): (&str, &str),
     permit_time: Duration,
 ) -> Proof {
-    let (link, headers, began) = (connection.link(), batch::request_headers(), Instant::now());
+    let link = connection.link();
+    let headers = batch::request_headers();
+    let began = Instant::now();
     let send = |_| link.send_to(callee, subject.to_owned(), headers.clone(), Bytes::new()).ok();
     let is_denied = || link.denials().borrow().has_named_since(subject, began);
     if let Some(ahead) = send(0) {
@@ -155,14 +161,16 @@ async fn prove(
     let mut answers: FuturesUnordered<_> =
         (0..copies).filter_map(send).map(|it| it.response()).collect();
     let kept = |is_accepted, time| Proof { is_accepted, until: Instant::now() + time };
-    let (mut accepted, mut wait) = (None, FIRST_WAIT);
+    let mut accepted = None;
+    let mut wait = FIRST_WAIT;
     while let Some(Some(Some(answer))) = connection.thread().timeout(wait, answers.next()).await
         && answer.status.is_none()
     {
         if answer.headers.is_some() {
             return kept(false, permit_time / 6);
         }
-        (accepted, wait) = (Some(kept(true, permit_time * 5 / 6)), FURTHER_WAIT);
+        accepted = Some(kept(true, permit_time * 5 / 6));
+        wait = FURTHER_WAIT;
     }
     // Without an answer, the next call tries again, unless the server has just denied the subject.
     accepted

@@ -15,7 +15,8 @@ pub(crate) struct CurrentSchema {
 
 impl CurrentSchema {
     pub(crate) fn new(place: &TablePlace) -> Self {
-        let (name, schema) = (current_name(place), quoted(&schema_name(place), '\''));
+        let name = current_name(place);
+        let schema = quoted(&schema_name(place), '\'');
         let update = include_str!("current.sql")
             .replace("{schema}", &schema)
             .replace("{current}", &quoted(&name, '\''))

@@ -60,7 +60,8 @@ pub(crate) async fn open(
 
 /// Creates the table of the notes, which a stored schema may lack.
 async fn add_notes(session: &Session, schema: &str) -> Result<(), Error> {
-    let (client, notes) = (&session.client, format!("{}.catga_notes", quoted(schema, '"')));
+    let client = &session.client;
+    let notes = format!("{}.catga_notes", quoted(schema, '"'));
     if client.query_one("select to_regclass($1) is null", &[&notes]).await?.try_get(0)? {
         client.batch_execute(CREATE_NOTES).await?;
     }
@@ -87,7 +88,8 @@ async fn create(
     scope: &Scope,
     location: &Location,
 ) -> Result<(), TableError> {
-    let (client, schema) = (&session.client, &scope.schema);
+    let client = &session.client;
+    let schema = &scope.schema;
     let failed = |error: Error| store_error(session, &error, schema, location);
     let begin =
         format!("begin isolation level read committed; {}; {}", scope.to_write, lock(place.name));

@@ -130,7 +130,8 @@ async fn ask_members(
             continue;
         }
         if answer.members != bootstrap.members {
-            let (theirs, ours) = (answer.members, bootstrap.members.clone());
+            let theirs = answer.members;
+            let ours = bootstrap.members.clone();
             return Err(BootstrapError::MembersDiffer { name: peer.name, theirs, ours });
         }
         add(&mut members, &peer, &address, answer.version)?;
@@ -157,7 +158,8 @@ async fn found_if_first(
         });
         return Ok(None);
     }
-    let (cluster, incarnation) = (bootstrap.cluster.clone(), host.random());
+    let cluster = bootstrap.cluster.clone();
+    let incarnation = host.random();
     let initial = InitialMembership { cluster, incarnation, members };
     bootstrap.adopt(&initial).await?;
     Ok(Some(initial))
@@ -169,7 +171,9 @@ fn add(
     address: &str,
     version: u32,
 ) -> Result<(), BootstrapError> {
-    let (id, store, address) = (peer.id, peer.store, address.to_owned());
+    let id = peer.id;
+    let store = peer.store;
+    let address = address.to_owned();
     let member = FirstMember { id, store, address, version };
     match members.insert(peer.name.clone(), member) {
         None => Ok(()),
@@ -257,13 +261,15 @@ impl Progress {
         for rejected in missing.iter().filter(|missing| missing.rejected) {
             let since = *self.rejected.entry(rejected.address.clone()).or_insert(now);
             if now - since >= REJECTED_MAX {
-                let (address, why) = (rejected.address.clone(), rejected.why.clone());
+                let address = rejected.address.clone();
+                let why = rejected.why.clone();
                 return Err(BootstrapError::Rejected { address, why });
             }
         }
         let text = |missing: MissingMember| format!("{}: {}", missing.address, missing.why);
         if now - self.started >= wait_max {
-            let (waited, missing) = (wait_max, missing.into_iter().map(text).collect());
+            let waited = wait_max;
+            let missing = missing.into_iter().map(text).collect();
             return Err(BootstrapError::MembersMissing { waited, missing });
         }
         if now - self.logged >= LOG_INTERVAL {

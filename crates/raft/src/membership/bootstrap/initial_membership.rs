@@ -149,13 +149,16 @@ impl InitialMembership {
         for member in &record.members {
             let store = StoreId(u128::from_le_bytes(member.store.as_ref().try_into().ok()?));
             let name = NodeName::new(member.name.clone());
-            let (id, address, version) = (member.id, member.address.clone(), member.version);
+            let id = member.id;
+            let address = member.address.clone();
+            let version = member.version;
             let member = FirstMember { id, store, address, version };
             if members.insert(name, member).is_some() {
                 return None;
             }
         }
-        let (cluster, incarnation) = (record.cluster.clone(), record.incarnation);
+        let cluster = record.cluster.clone();
+        let incarnation = record.incarnation;
         (!members.is_empty()).then_some(Self { cluster, incarnation, members })
     }
 }

@@ -27,7 +27,8 @@ struct IntroductionRecord {
 impl Introduction {
     pub(super) fn encode(&self) -> Bytes {
         let initial = self.initial.as_ref().map(InitialMembership::record);
-        let (members, version) = (self.members.clone(), self.version);
+        let members = self.members.clone();
+        let version = self.version;
         let record = IntroductionRecord { members, initial, version };
         wire::encode(MessageKind::Introduction, &record)
     }

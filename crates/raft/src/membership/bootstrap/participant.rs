@@ -89,7 +89,8 @@ impl Bootstrap {
 
     /// The introduction of this node to the others.
     pub(super) fn introduction(&self) -> Introduction {
-        let (members, version) = (self.members.clone(), self.version);
+        let members = self.members.clone();
+        let version = self.version;
         Introduction { members, initial: self.initial(), version }
     }
 
@@ -116,7 +117,8 @@ impl Bootstrap {
             None => {}
         }
         let (done, written) = oneshot::channel();
-        let (this, new) = (Arc::clone(self), initial.clone());
+        let this = Arc::clone(self);
+        let new = initial.clone();
         let write = async move {
             // The caller may have been dropped. The lock is held until the write ends even then.
             let _ = done.send((new.write(&*this.files, &this.path).await, guard));
@@ -153,7 +155,8 @@ impl Bootstrap {
 /// Fails if the initial membership belongs to another cluster.
 fn check_cluster(initial: &InitialMembership, cluster: &str) -> Result<(), BootstrapError> {
     if initial.cluster != cluster {
-        let (found, expected) = (initial.cluster.clone(), cluster.to_owned());
+        let found = initial.cluster.clone();
+        let expected = cluster.to_owned();
         return Err(BootstrapError::WrongCluster { found, expected });
     }
     Ok(())

@@ -71,7 +71,10 @@ impl JoinClient {
         let now = host.now();
         let member_since = handler.membership_log_id().filter(|_| !initial_member);
         let was_member = initial_member || member_since.is_some();
-        let (requests, leader, confirmed_at, progress_at) = (0, None, now, now);
+        let requests = 0;
+        let leader = None;
+        let confirmed_at = now;
+        let progress_at = now;
         Self {
             host,
             transport,
@@ -205,7 +208,8 @@ impl JoinClient {
 
     /// Records that a leader with a quorum has this node among the members.
     fn confirm_membership(&mut self) {
-        (self.was_member, self.member_since) = (true, None);
+        self.was_member = true;
+        self.member_since = None;
     }
 
     /// True if no leader has confirmed the membership for a while.

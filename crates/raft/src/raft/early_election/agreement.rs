@@ -100,9 +100,10 @@ impl Agreement {
         if !is_asking || from == self.me || !self.leader.as_ref().is_some_and(decides) {
             return;
         }
-        match lost {
-            true => self.lost.insert(from, last),
-            false => self.lost.remove(&from),
+        if lost {
+            self.lost.insert(from, last)
+        } else {
+            self.lost.remove(&from)
         };
     }
 

@@ -147,16 +147,19 @@ impl Log for RaftLog {
     }
 
     async fn leadership_changed(&self, known: &Leadership) {
-        let (mut server, mut data) = (server_changes(&self.raft), self.raft.data_metrics());
-        let (mut quorum, mut votes) = (self.quorum.changes(), self.election.changes());
+        let mut server = server_changes(&self.raft);
+        let mut data = self.raft.data_metrics();
+        let mut quorum = self.quorum.changes();
+        let mut votes = self.election.changes();
         while self.leadership() == *known {
             // An elected node counts as leader once it has applied an entry of its own term, which
             // only the data metrics show.
             let elected = server.borrow_watched().state == ServerState::Leader;
             let applied = async {
-                match elected && known.role != Role::Leader {
-                    true => data.changed().await,
-                    false => std::future::pending().await,
+                if elected && known.role != Role::Leader {
+                    data.changed().await
+                } else {
+                    std::future::pending().await
                 }
             };
             let own_view = async {

@@ -25,15 +25,17 @@ impl PeerClient {
         let is_up =
             || matches!(*self.network.peers.link(&self.to.address).borrow(), LinkState::Up(_));
         let answer = loop {
-            let (pieces, read) = (vec![wire::encode_vote(&request)], wire::decode_vote_response);
+            let pieces = vec![wire::encode_vote(&request)];
+            let read = wire::decode_vote_response;
             match self.call(RPCTypes::Vote, Topic::Raft, pieces, timeout, read).await {
                 Err(RPCError::Timeout(_)) if is_up() && pending.keeps_waiting() => {}
                 answer => break answer?,
             }
         };
-        match answer.vote_granted {
-            true => self.remind(request, timeout),
-            false => pending.rejected(),
+        if answer.vote_granted {
+            self.remind(request, timeout)
+        } else {
+            pending.rejected()
         }
         Ok(answer)
     }
@@ -41,7 +43,9 @@ impl PeerClient {
     /// Keeps the voter from campaigning while this node waits for other votes, or saves its victory.
     fn remind(&self, request: VoteRequest<TypeConfig>, timeout: Duration) {
         let PeerNetwork { peers, election, .. } = &self.network;
-        let (peers, to, election) = (Arc::clone(peers), self.to.clone(), election.clone());
+        let peers = Arc::clone(peers);
+        let to = self.to.clone();
+        let election = election.clone();
         drop(Rt::spawn(async move {
             loop {
                 Rt::sleep(timeout / REMINDERS_PER_TIMEOUT).await;

@@ -15,7 +15,8 @@ pub(crate) fn verify_snapshots(files: &dyn Files, dir: &Path) -> Vec<FileReport>
     let report = |name: &String| {
         let path = dir.join(name);
         let found = read(files, &path).map(|found| {
-            let (upto, members) = (found.snapshot.upto, &found.meta.last_membership);
+            let upto = found.snapshot.upto;
+            let members = &found.meta.last_membership;
             let voters = members.membership().voter_ids().count();
             format!("entry {}, voters: {voters}", upto.map_or(0, |upto| upto.index))
         });

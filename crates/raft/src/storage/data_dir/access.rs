@@ -45,7 +45,8 @@ fn check_links(dir: &Path) -> io::Result<()> {
     // Without a trailing slash, which would follow the link.
     for part in dir.components().as_path().ancestors() {
         if let (Ok(target), Ok(false)) = (part.read_link(), part.try_exists()) {
-            let (part, target) = (part.display(), target.display());
+            let part = part.display();
+            let target = target.display();
             let why = format!(
                 "{part} is a symbolic link to {target}, which does not exist: create or mount it"
             );
@@ -57,7 +58,8 @@ fn check_links(dir: &Path) -> io::Result<()> {
 
 fn check(path: &Path, needed: Access) -> io::Result<()> {
     let Err(error @ (Errno::ACCESS | Errno::PERM)) = access(path, needed) else { return Ok(()) };
-    let (path, user) = (path.display(), rustix::process::getuid().as_raw());
+    let path = path.display();
+    let user = rustix::process::getuid().as_raw();
     let why = format!(
         "user {user} cannot use {path}: {error}: run the node as the owner of its files, or give them to \
          this user with `chown -R` and `chmod -R u+rwX`"

@@ -46,7 +46,8 @@ impl Identity {
     /// A new identity for the node `name`.
     pub(super) fn generate(host: &dyn Host, name: &NodeName) -> Self {
         let store = u128::from(host.random()) << 64 | u128::from(host.random());
-        let (id, incarnation) = (host.random(), host.random());
+        let id = host.random();
+        let incarnation = host.random();
         Self { name: name.clone(), id, store: StoreId(store), incarnation, has_log: false }
     }
 

@@ -29,16 +29,17 @@ impl DataDir {
     pub fn inspect(files: &Arc<dyn Files>, dir: &Path) -> Result<Inspection, DataDirError> {
         let unusable = |source| DataDirError::Unusable { dir: dir.to_owned(), source };
         let names = files.list(dir).map_err(unusable)?;
-        let lock = match names.iter().any(|name| name == LOCK) {
-            false => None,
-            true => match files.lock(&dir.join(LOCK)) {
+        let lock = if names.iter().any(|name| name == LOCK) {
+            match files.lock(&dir.join(LOCK)) {
                 Ok(lock) => Some(lock),
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
                     return Err(DataDirError::NotStopped { dir: dir.to_owned() });
                 }
                 // On a read-only file system no node writes either.
                 Err(_) => None,
-            },
+            }
+        } else {
+            None
         };
         restoring::check_not_restoring(&**files, dir)?;
         let identity = match Identity::read(&**files, &dir.join(IDENTITY)) {
@@ -52,7 +53,8 @@ impl DataDir {
             }
             Err(error) => Err(error),
         };
-        let (files, dir) = (Arc::clone(files), dir.to_owned());
+        let files = Arc::clone(files);
+        let dir = dir.to_owned();
         Ok(Inspection { files, dir, identity, _lock: lock })
     }
 }
@@ -110,7 +112,8 @@ impl Inspection {
         let found = InitialMembership::read(&*self.files, &path).transpose()?;
         let found = found.map(|initial| {
             let names: Vec<_> = initial.members.keys().map(ToString::to_string).collect();
-            let (cluster, incarnation) = (&initial.cluster, initial.incarnation);
+            let cluster = &initial.cluster;
+            let incarnation = initial.incarnation;
             format!("cluster `{cluster}` of {}, incarnation {incarnation:x}", names.join(", "))
         });
         Some(FileReport::new(path, found))
@@ -146,7 +149,8 @@ impl Inspection {
         let entries = read_entries(&*self.files, &self.dir.join("log")).map_err(Fault::from)?;
         let initial = self.initial_membership()?;
         let incarnation = initial.map_or(identity.incarnation, |initial| initial.incarnation);
-        let (journal, entries) = (self.dir.join("journal"), entries.into_iter().map(Ok));
+        let journal = self.dir.join("journal");
+        let entries = entries.into_iter().map(Ok);
         dump_history(&self.files, &journal, incarnation, entries, each)
     }
 
@@ -175,7 +179,8 @@ mod tests {
     #[test]
     fn missing_log_is_reported() {
         catga_virtual_host::run(1, async |host| {
-            let (files, host) = (host.files(), host.clone() as Arc<dyn Host>);
+            let files = host.files();
+            let host = host.clone() as Arc<dyn Host>;
             let at = Path::new("/data");
             let corrupt = || {
                 let reports = DataDir::inspect(&files, at).expect("a data directory").verify();

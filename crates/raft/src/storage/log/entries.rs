@@ -117,23 +117,27 @@ impl Entries {
     /// During replay: sets the index of the oldest remaining entry, since the purge record comes later.
     pub(super) fn start_at(&mut self, index: u64) {
         if self.slots.is_empty() && index > self.first {
-            (self.first, self.cached_from) = (index, index);
+            self.first = index;
+            self.cached_from = index;
         }
     }
 
     /// During replay: moves the start back to `index`, after a truncation that reached into deleted segments.
     pub(super) fn restart_below(&mut self, index: u64) {
         if self.slots.is_empty() && index < self.first {
-            (self.first, self.cached_from) = (index, index);
+            self.first = index;
+            self.cached_from = index;
         }
     }
 
     pub(super) fn append(&mut self, new: &[EntryOf<TypeConfig>]) -> io::Result<()> {
         for entry in new {
-            let (index, end) = (entry.log_id.index, self.end());
+            let index = entry.log_id.index;
+            let end = self.end();
             if self.slots.is_empty() && self.purged.is_none() && self.first == 0 {
                 // A log that starts after a snapshot.
-                (self.first, self.cached_from) = (index, index);
+                self.first = index;
+                self.cached_from = index;
             } else if index != end {
                 return Err(io::Error::other(format!(
                     "cannot append entry {index}: the next index is {end}"
@@ -141,7 +145,8 @@ impl Entries {
             }
             self.cached_bytes += entry_bytes(entry);
             let total_bytes = self.total_bytes() + payload_bytes(entry) as u64;
-            let (id, entry) = (entry.log_id, Some(entry.clone()));
+            let id = entry.log_id;
+            let entry = Some(entry.clone());
             self.slots.push_back(EntrySlot { id, entry, location: None, total_bytes });
         }
         Ok(())
@@ -215,7 +220,8 @@ impl Entries {
         bytes: usize,
     ) -> io::Result<Vec<EntryOf<TypeConfig>>> {
         if start < self.first || end > self.end() {
-            let (first, last) = (self.first, self.end());
+            let first = self.first;
+            let last = self.end();
             let what =
                 format!("cannot read entries {start} to {end}: the log has {first} to {last}");
             return Err(io::Error::other(what));

@@ -109,7 +109,8 @@ impl Replay {
             self.entries.purge(purged);
         }
         let from = self.state.purged.map_or(0, |purged| purged.index + 1);
-        let (first, end) = (self.entries.first(), self.entries.end());
+        let first = self.entries.first();
+        let end = self.entries.end();
         (first > from && first < end).then(|| (from, first - 1))
     }
 
@@ -138,7 +139,9 @@ impl Replay {
             return Err(SegmentError::Foreign { path, what }.into());
         }
         self.entries.add_segment(number, reader.clone());
-        let (mut frames, mut first, mut last) = (0, None, None);
+        let mut frames = 0;
+        let mut first = None;
+        let mut last = None;
         let mut scan = reader.scan();
         while let Some(frame) = scan.next()? {
             frames += 1;

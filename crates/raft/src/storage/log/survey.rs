@@ -36,7 +36,8 @@ pub(super) fn survey(
     let (purged, run) = numbers.split_at(start_of_last_run(&numbers));
     let mut survey = SegmentSurvey { purged: purged.to_vec(), ..SegmentSurvey::default() };
     for number in run {
-        let (path, read) = (segment_path(dir, *number), replay.segment(files, dir, *number));
+        let path = segment_path(dir, *number);
+        let read = replay.segment(files, dir, *number);
         if run.last() == Some(number) && survey.is_spare(files, &path, read.as_ref())? {
             survey.spare = Some(*number);
             break;
@@ -75,7 +76,8 @@ impl SegmentSurvey {
     ) -> Result<(), StorageError> {
         let Some(first) = first else { return Ok(()) };
         let missing = |number, beside| {
-            let (path, beside) = (segment_path(dir, number), segment_path(dir, beside));
+            let path = segment_path(dir, number);
+            let beside = segment_path(dir, beside);
             Err(StorageError::Missing { path, beside })
         };
         // Checked first: the newest segment says what was purged.

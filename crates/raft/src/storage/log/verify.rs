@@ -27,7 +27,8 @@ pub(crate) fn verify_expecting(files: &dyn Files, dir: &Path, existed: bool) -> 
     let mut open: Option<u64> = None;
     let (purged, run) = numbers.split_at(start_of_last_run(&numbers));
     for number in run {
-        let (path, read) = (segment_path(dir, *number), replay.segment(files, dir, *number));
+        let path = segment_path(dir, *number);
+        let read = replay.segment(files, dir, *number);
         let result = match segments.is_spare(files, &path, read.as_ref()) {
             Ok(true) if existed && run == [1] => Err(CUT_SHORT.to_owned()),
             Ok(true) if run.last() == Some(number) => {

@@ -66,7 +66,8 @@ impl SegmentFetcher {
                     tracing::debug!(peer = %peer.address, ?segment, "the peer lacks the segment")
                 }
                 Err(fault) => {
-                    let (peer, first) = (&peer.address, segment.first);
+                    let peer = &peer.address;
+                    let first = segment.first;
                     tracing::warn!(%peer, first, %fault, "cannot repair the history from this peer");
                 }
             }

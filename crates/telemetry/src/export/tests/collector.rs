@@ -54,7 +54,8 @@ impl Collector {
             runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).expect("a port");
         let scheme = if tls.is_some() { "https" } else { "http" };
         let endpoint = format!("{scheme}://{}", listener.local_addr().expect("an address"));
-        let ((sender, requests), tls) = (channel(), tls.map(|it| TlsAcceptor::from(Arc::new(it))));
+        let (sender, requests) = channel();
+        let tls = tls.map(|it| TlsAcceptor::from(Arc::new(it)));
         let script = Arc::new(Script { answers: answers.into_iter().into(), requests: sender });
         runtime.spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -81,7 +82,8 @@ impl Collector {
 async fn serve(connection: Connection, script: Arc<Script>) {
     let broken = Arc::new(Notify::new());
     let service = hyper::service::service_fn(|request: Request<Incoming>| {
-        let (script, broken) = (script.clone(), broken.clone());
+        let script = script.clone();
+        let broken = broken.clone();
         async move {
             let (head, body) = request.into_parts();
             let is_grpc = head.headers["content-type"] == "application/grpc";

@@ -80,7 +80,8 @@ async fn a_client_without_a_certificate_is_rejected() {
 #[tokio::test(start_paused = true)]
 async fn a_client_with_another_alpn_protocol_is_rejected() {
     let ca = Authority::new();
-    let (node, issued) = (context(2, &[&ca], &ca).await, ca.issue("n1"));
+    let node = context(2, &[&ca], &ca).await;
+    let issued = ca.issue("n1");
     let (received, why) = connect(client(&ca, Some(&issued), &[b"h2"]), &node).await;
     assert!(received.contains("NoApplicationProtocol"), "{received}");
     assert!(why.contains("catga/1 inside"), "{why}");
@@ -137,7 +138,8 @@ async fn flood(mut stream: DuplexStream, begin: &[u8], bytes: &[u8]) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn clients_that_stall_or_flood_are_disconnected() {
-    let (net, ca) = (TestNetwork::default(), Authority::new());
+    let net = TestNetwork::default();
+    let ca = Authority::new();
     let node = node(&net, &ca).await;
     // A TLS record with the start of a ClientHello of 16 MB.
     let hello = [&[0x16, 3, 1, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x3ffc]].concat();

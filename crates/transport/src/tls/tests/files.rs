@@ -23,8 +23,10 @@ async fn faults(ca: &str, certificate: &str, key: &str) -> String {
 
 #[tokio::test(start_paused = true)]
 async fn errors_name_every_invalid_file() {
-    let (ca, other) = (Authority::new(), Authority::new());
-    let (ours, theirs) = (ca.issue("n1"), ca.issue("n2"));
+    let ca = Authority::new();
+    let other = Authority::new();
+    let ours = ca.issue("n1");
+    let theirs = ca.issue("n2");
     let host = VirtualHost::new(1);
     let load = Credentials::load(host as Arc<dyn Host>, tls(), CLUSTER, &NodeName::new("n1"));
     let none = load.expect_err("no files");
@@ -66,7 +68,8 @@ async fn errors_name_every_invalid_file() {
 
 #[tokio::test(start_paused = true)]
 async fn files_may_have_a_byte_order_mark_crlf_and_indentation() {
-    let (ca, host) = (Authority::new(), VirtualHost::new(1));
+    let ca = Authority::new();
+    let host = VirtualHost::new(1);
     let Issued { certificate, key } = ca.issue("n1");
     let saved = |pem: &str| format!("\u{feff}{}", pem.replace('\n', " \r\n  "));
     for (path, pem) in
@@ -83,7 +86,8 @@ async fn files_may_have_a_byte_order_mark_crlf_and_indentation() {
 
 #[tokio::test(start_paused = true)]
 async fn inconsistent_files_are_rejected_and_reported() {
-    let (ca, new) = (Authority::new(), Authority::new());
+    let ca = Authority::new();
+    let new = Authority::new();
     let host = VirtualHost::new(1);
     let until = Duration::from_secs(host.wall_ms() / 1000 + 1000);
     let first = ca.issue_as(&[&certificate_name(CLUSTER, "n1")], Some(until));

@@ -31,7 +31,8 @@ async fn assert_rejected(invalid: &TransportContext, valid: &TransportContext, e
     let [here, there] = run_handshake(invalid, valid).await;
     let [back, again] = run_handshake(valid, invalid).await;
     for (invalid, valid) in [(here, there), (again, back)] {
-        let (invalid, valid) = (invalid.expect_err("rejected"), valid.expect_err("rejected"));
+        let invalid = invalid.expect_err("rejected");
+        let valid = valid.expect_err("rejected");
         assert!(invalid.contains(errors[0]), "`{}` is not in `{invalid}`", errors[0]);
         assert!(valid.contains(errors[1]), "`{}` is not in `{valid}`", errors[1]);
     }
@@ -40,7 +41,8 @@ async fn assert_rejected(invalid: &TransportContext, valid: &TransportContext, e
 #[tokio::test(start_paused = true)]
 async fn nodes_with_the_same_ca_and_secret_connect() {
     let ca = Authority::new();
-    let (one, two) = (context(1, &[&ca], &ca).await, context(2, &[&ca], &ca).await);
+    let one = context(1, &[&ca], &ca).await;
+    let two = context(2, &[&ca], &ca).await;
     assert_eq!(run_handshake(&one, &two).await, [Ok("n2".to_owned()), Ok("n1".to_owned())]);
     let with = |context: TransportContext, secret: &str| TransportContext {
         options: TransportOptions {
@@ -49,7 +51,8 @@ async fn nodes_with_the_same_ca_and_secret_connect() {
         },
         ..context
     };
-    let (one, two) = (with(one, "the secret of the shop"), with(two, "the secret of the shop"));
+    let one = with(one, "the secret of the shop");
+    let two = with(two, "the secret of the shop");
     assert_eq!(run_handshake(&one, &two).await, [Ok("n2".to_owned()), Ok("n1".to_owned())]);
     let two = with(two, "the secret of the shed");
     assert_rejected(&one, &two, ["secret", "secret"]).await;
@@ -87,7 +90,8 @@ async fn a_certificate_of_another_node_or_cluster_is_rejected() {
 #[tokio::test(start_paused = true)]
 async fn an_expired_certificate_is_rejected() {
     let ca = Authority::new();
-    let (own, two) = (VirtualHost::new(1), context(2, &[&ca], &ca).await);
+    let own = VirtualHost::new(1);
+    let two = context(2, &[&ca], &ca).await;
     let not_after = Duration::from_secs(two.host.wall_ms() / 1000 + 60);
     let issued = ca.issue_as(&[&crate::certificate_name(CLUSTER, "n1")], Some(not_after));
     let loaded = credentials(&own, &[&ca], &issued, (CLUSTER, "n1")).await;
@@ -110,7 +114,8 @@ async fn a_node_with_tls_and_one_without_reject_each_other() {
     // The peer's first bytes may arrive together with the response to the HTTP upgrade.
     let (here, _there) = tokio::io::duplex(64 << 10);
     let tls = with.options.tls.as_ref().expect("TLS credentials");
-    let (stream, read) = (Connection::new(here), BytesMut::from(&MAGIC[..]));
+    let stream = Connection::new(here);
+    let read = BytesMut::from(&MAGIC[..]);
     let dialled =
         timeout(&*with.host, SECOND, tls.dial(stream, &read)).await.expect("an immediate result");
     let rejected = |why: &str| HandshakeError::Rejected(why.to_owned());

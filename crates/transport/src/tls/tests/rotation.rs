@@ -13,7 +13,8 @@ async fn node(net: &TestNetwork, id: u64, ca: &Authority) -> Node {
 }
 
 async fn node_with(net: &TestNetwork, id: u64, ca: &Authority, tls: Tls) -> Node {
-    let (own, name) = (VirtualHost::new(id), format!("n{id}"));
+    let own = VirtualHost::new(id);
+    let name = format!("n{id}");
     write_files(&*own.files(), &[ca], &ca.issue(&name)).await;
     let loaded = Credentials::load(own.clone(), tls, CLUSTER, &NodeName::new(name));
     Node::on(net, own, options(id).with_tls(loaded.expect("consistent files")))
@@ -34,8 +35,11 @@ async fn rotate(nodes: [&Node; 2], cas: &[&Authority], ca: &Authority) {
 
 #[tokio::test(start_paused = true)]
 async fn cas_and_certificates_can_be_replaced_without_losing_requests() {
-    let (net, old, new) = (TestNetwork::default(), Authority::new(), Authority::new());
-    let (one, two) = (node(&net, 1, &old).await, node(&net, 2, &old).await);
+    let net = TestNetwork::default();
+    let old = Authority::new();
+    let new = Authority::new();
+    let one = node(&net, 1, &old).await;
+    let two = node(&net, 2, &old).await;
     one.wait_until_up(&two).await;
     two.wait_until_up(&one).await;
     let requests = async {
@@ -74,8 +78,10 @@ async fn cas_and_certificates_can_be_replaced_without_losing_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_connection_is_renewed_when_no_request_is_in_flight() {
-    let (net, ca) = (TestNetwork::default(), Authority::new());
-    let (one, two) = (node(&net, 1, &ca).await, node(&net, 2, &ca).await);
+    let net = TestNetwork::default();
+    let ca = Authority::new();
+    let one = node(&net, 1, &ca).await;
+    let two = node(&net, 2, &ca).await;
     one.wait_until_up(&two).await;
     let mut state = one.transport.link(&two.address);
     state.mark_unchanged();
@@ -94,14 +100,17 @@ async fn an_old_connection_is_renewed_when_no_request_is_in_flight() {
 
 #[tokio::test(start_paused = true)]
 async fn connections_are_renewed_while_name_servers_do_not_respond() {
-    let (network, ca) = (SimNetwork::new(1, Trace::new()), Authority::new());
+    let network = SimNetwork::new(1, Trace::new());
+    let ca = Authority::new();
     let named = async |id| {
-        let (own, name) = (named_host(&network, id), format!("n{id}"));
+        let own = named_host(&network, id);
+        let name = format!("n{id}");
         write_files(&*own.files(), &[&ca], &ca.issue(&name)).await;
         let loaded = Credentials::load(own.clone(), tls(), CLUSTER, &NodeName::new(name));
         NamedNode::on(own, options(id).with_tls(loaded.expect("consistent files"))).await
     };
-    let (one, _two) = (named(1).await, named(2).await);
+    let one = named(1).await;
+    let _two = named(2).await;
     one.until_up(2).await;
     network.set_name_service(NameService::Failing(SECOND * 30));
     let mut state = one.transport.link(&address(2));
@@ -113,9 +122,11 @@ async fn connections_are_renewed_while_name_servers_do_not_respond() {
 
 #[tokio::test(start_paused = true)]
 async fn the_acceptor_closes_a_connection_that_the_dialler_does_not_renew() {
-    let (net, ca) = (TestNetwork::default(), Authority::new());
+    let net = TestNetwork::default();
+    let ca = Authority::new();
     let never_renewed = tls().link_age_max(SECOND * 10_000);
-    let (one, two) = (node(&net, 1, &ca).await, node_with(&net, 2, &ca, never_renewed).await);
+    let one = node(&net, 1, &ca).await;
+    let two = node_with(&net, 2, &ca, never_renewed).await;
     two.wait_until_up(&one).await;
     two.host.sleep(SECOND * 39).await;
     assert_eq!(two.transport.stats()[0].reconnects, 0);

@@ -61,7 +61,8 @@ enum Fit {
 impl Pair {
     fn is_alike(&self, mut value: Sample, mut complaints: [Complaint; 2]) -> bool {
         for _ in 0..PARTS_MAX {
-            let (mut accepted, mut next) = (None, None);
+            let mut accepted = None;
+            let mut next = None;
             for (sample, fit) in self.samples(&value, &complaints) {
                 match (self.outcome(&sample), fit) {
                     (Outcome::Differ, _) => return false,

@@ -60,7 +60,8 @@ impl Sample {
 
     /// The names that lead to the last part.
     pub(super) fn names(&self) -> Vec<&'static str> {
-        let (mut names, mut part) = (Vec::new(), self);
+        let mut names = Vec::new();
+        let mut part = self;
         while let Self::Nested(_, parts) = part
             && let Some((name, last)) = parts.last()
         {

@@ -51,7 +51,8 @@ const SEQUENCE_TYPES: &[&str] =
 /// nothing, so it counts only where it is used.
 #[doc(hidden)]
 pub fn varying_sql(schema: &str, sql: &str) -> Option<String> {
-    let (schema, sql) = (schema.to_ascii_lowercase(), sql.to_ascii_lowercase());
+    let schema = schema.to_ascii_lowercase();
+    let sql = sql.to_ascii_lowercase();
     let mut views = Vec::new();
     for statement in tokens(&schema).split(|it| *it == ";") {
         views.extend(view_of(statement).filter(|_| find(statement, &views).is_some()));
@@ -70,7 +71,9 @@ fn view_of<'a>(statement: &[&'a str]) -> Option<&'a str> {
 
 fn find<'a>(statement: &[&'a str], views: &[&str]) -> Option<&'a str> {
     (0..statement.len()).find_map(|at| {
-        let (before, word, after) = (&statement[..at], statement[at], &statement[at + 1..]);
+        let before = &statement[..at];
+        let word = statement[at];
+        let after = &statement[at + 1..];
         let varies = match (before, after) {
             ([.., "from" | "join"], _) if views.contains(&word) => true,
             (_, ["(", ..]) if FUNCTIONS.contains(&word) => true,
@@ -92,7 +95,8 @@ fn find<'a>(statement: &[&'a str], views: &[&str]) -> Option<&'a str> {
 /// True if the function `name` reads the clock. `rest` follows its opening parenthesis.
 fn uses_clock(name: &str, rest: &[&str]) -> bool {
     let Some((_, least)) = TIME_FUNCTIONS.iter().find(|it| it.0 == name) else { return false };
-    let (mut depth, mut arguments) = (0, 0);
+    let mut depth = 0;
+    let mut arguments = 0;
     // The depth of the clauses that choose the rows of a subquery. Their texts are not its value.
     let mut clauses = None;
     for (at, token) in rest.iter().enumerate() {
@@ -122,13 +126,16 @@ fn uses_clock(name: &str, rest: &[&str]) -> bool {
 
 /// The words, quoted texts and signs of `sql`.
 pub(super) fn tokens(sql: &str) -> Vec<&str> {
-    let (bytes, mut at, mut tokens) = (sql.as_bytes(), 0, Vec::new());
+    let bytes = sql.as_bytes();
+    let mut at = 0;
+    let mut tokens = Vec::new();
     let is_letter = |it: &&u8| it.is_ascii_alphanumeric() || **it == b'_' || !it.is_ascii();
     while at < bytes.len() {
         let skipped = skip(bytes, at);
-        let end = match skipped > at {
-            true => skipped,
-            false => at + bytes[at..].iter().take_while(is_letter).count().max(1),
+        let end = if skipped > at {
+            skipped
+        } else {
+            at + bytes[at..].iter().take_while(is_letter).count().max(1)
         };
         if skipped == at || is_quote(bytes[at]) {
             tokens.extend(sql.get(at..end));

@@ -68,7 +68,8 @@ impl ClaimRules {
         }
         // An audience may have a comma itself.
         if !items(&self.audiences).chain([&*self.audiences]).any(|own| given.contains(&own)) {
-            let (given, own) = (given.join("`, `"), &self.audiences);
+            let given = given.join("`, `");
+            let own = &self.audiences;
             return Err(format!("the token is for `{given}`, and this service is `{own}`"));
         }
         Ok(())

@@ -21,7 +21,8 @@ impl Hook {
         caller: Principal,
         claims: Claims,
     ) -> Result<Principal, AccessError> {
-        let (until, claims) = (caller.until, Value::Object(claims));
+        let until = caller.until;
+        let claims = Value::Object(claims);
         let changed = CatchPanic::new(async { self.0(caller, &claims) }).await;
         let mut changed =
             changed.map_err(AccessError::Panicked)?.map_err(|error| match error.into() {

@@ -24,9 +24,10 @@ impl Issuers {
                 && !(tenant == CONSUMERS && own.contains("/organizations/"))
         };
         let is_own = |own: &str| !own.contains(TENANT) && is_same(given, own) || is_of_tenant(own);
-        match items(&self.0).chain([&*self.0]).any(is_own) {
-            true => Ok(()),
-            false => Err(format!("the token is from `{given}`, and not from `{}`", self.0)),
+        if items(&self.0).chain([&*self.0]).any(is_own) {
+            Ok(())
+        } else {
+            Err(format!("the token is from `{given}`, and not from `{}`", self.0))
         }
     }
 

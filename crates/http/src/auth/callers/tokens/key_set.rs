@@ -63,11 +63,10 @@ impl KeySet {
     /// # Errors
     /// When it has no usable key.
     pub(super) fn check(&self) -> Result<(), String> {
-        match self.0.is_empty() {
-            true => {
-                Err("the key set has no RSA, P-256, P-384 or Ed25519 key for signatures".into())
-            }
-            false => Ok(()),
+        if self.0.is_empty() {
+            Err("the key set has no RSA, P-256, P-384 or Ed25519 key for signatures".into())
+        } else {
+            Ok(())
         }
     }
 
@@ -84,17 +83,19 @@ impl KeySet {
         if named.peek().is_none() {
             return Err("the issuer does not publish the key of the token (`kid`)".to_owned());
         }
-        match named.any(|key| key.has_signed(jwt)) {
-            true => Ok(()),
-            false => Err("the signature of the token is invalid".to_owned()),
+        if named.any(|key| key.has_signed(jwt)) {
+            Ok(())
+        } else {
+            Err("the signature of the token is invalid".to_owned())
         }
     }
 }
 
 pub(super) fn check_algorithm(jwt: &Jwt<'_>) -> Result<(), String> {
-    match ALGORITHMS.contains(&jwt.algorithm.as_str()) {
-        true => Ok(()),
-        false => Err(format!("the token must be signed with one of {}", ALGORITHMS.join(", "))),
+    if ALGORITHMS.contains(&jwt.algorithm.as_str()) {
+        Ok(())
+    } else {
+        Err(format!("the token must be signed with one of {}", ALGORITHMS.join(", ")))
     }
 }
 
@@ -134,7 +135,8 @@ impl Key {
             ("OKP", Some("Ed25519")) => PublicKey::Ed25519(bytes("x")?),
             _ => return None,
         };
-        let (id, algorithm) = (text("kid").map(str::to_owned), text("alg").map(str::to_owned));
+        let id = text("kid").map(str::to_owned);
+        let algorithm = text("alg").map(str::to_owned);
         Some(Self { id, algorithm, issuer: text("issuer").map(str::to_owned), public })
     }
 
@@ -144,7 +146,8 @@ impl Key {
         {
             return false;
         }
-        let (message, signature) = (jwt.signed.as_bytes(), &*jwt.signature);
+        let message = jwt.signed.as_bytes();
+        let signature = &*jwt.signature;
         let verify = |algorithm: &'static dyn VerificationAlgorithm, key: &[u8]| {
             UnparsedPublicKey::new(algorithm, key).verify(message, signature).is_ok()
         };

@@ -36,7 +36,8 @@ impl KeySource {
     /// # Errors
     /// When a URL or a file is unusable. An issuer that cannot be reached is no error.
     pub(super) fn new(host: &Arc<dyn Host>, options: &Tokens) -> Result<Self, String> {
-        let (issuers, allows_http) = (options.rules.issuers.clone(), options.allows_plain_http);
+        let issuers = options.rules.issuers.clone();
+        let allows_http = options.allows_plain_http;
         let fetcher = || Fetcher::new(host, options.ca.as_deref());
         Ok(match &options.keys {
             KeyLocation::Discovery => {

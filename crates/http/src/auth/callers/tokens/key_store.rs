@@ -67,8 +67,8 @@ enum Step {
 
 impl KeyStore {
     pub(super) fn start(host: &Arc<dyn Host>, issuer: &str, source: KeySource) -> Self {
-        let ((sender, state), wanted) =
-            (watch::channel(State::default()), Arc::<Wanted>::default());
+        let (sender, state) = watch::channel(State::default());
+        let wanted = Arc::<Wanted>::default();
         let refresh = refresh(Arc::clone(host), source, sender, Arc::clone(&wanted));
         // The task is aborted with the store.
         let task = host.spawn("token keys", Box::pin(refresh)).into();
@@ -90,7 +90,8 @@ impl KeyStore {
         throttle: Throttle<'_>,
     ) -> Result<Arc<Keys>, AccessError> {
         check_algorithm(jwt).map_err(AccessError::Unauthenticated)?;
-        let (mut checked, mut proof) = (None::<(Arc<Keys>, String)>, 0);
+        let mut checked = None::<(Arc<Keys>, String)>;
+        let mut proof = 0;
         let deadline = self.host.now() + REFRESH_WAIT;
         for step in [Step::Now, Step::AfterRunningRefresh, Step::AfterNewRefresh] {
             if step == Step::AfterNewRefresh {
@@ -114,7 +115,8 @@ impl KeyStore {
                 Err(why) => checked = Some((keys, why)),
             }
         }
-        let (state, issuer) = (self.state.borrow(), &self.issuer);
+        let state = self.state.borrow();
+        let issuer = &self.issuer;
         // An unknown key may be a new one, and a client logs its user out after 401.
         let is_unpublished = state.failure.is_none() && state.refreshed >= Some(proof);
         Err(match checked {
@@ -132,7 +134,8 @@ impl KeyStore {
 
     /// Waits until the refreshes that were asked for have ended.
     async fn wait_for_refreshes(&self, deadline: Duration) {
-        let (last, mut state) = (self.wanted.refreshes.lock().last, self.state.clone());
+        let last = self.wanted.refreshes.lock().last;
+        let mut state = self.state.clone();
         let ended = async { state.wait_for(|state| state.refreshed >= Some(last)).await.is_ok() };
         _ = timeout(&*self.host, deadline.saturating_sub(self.host.now()), ended).await;
     }

@@ -33,7 +33,8 @@ impl Refreshes {
     pub(super) fn ask(&mut self, now: Duration) -> bool {
         let is_due = self.asked_at.is_none_or(|at| now.saturating_sub(at) >= REFRESH_PAUSE);
         if is_due {
-            (self.last, self.asked_at) = (self.last + 1, Some(now));
+            self.last = self.last + 1;
+            self.asked_at = Some(now);
         }
         is_due
     }

@@ -24,7 +24,8 @@ pub(super) struct TokenVerifier {
 
 impl TokenVerifier {
     pub(super) fn start(host: &Arc<dyn Host>, options: Tokens) -> Result<Self, String> {
-        let (rules, issuer) = (&options.rules, &options.rules.issuers.0);
+        let rules = &options.rules;
+        let issuer = &options.rules.issuers.0;
         rules.check()?;
         if options.types.as_deref().is_some_and(|types| items(types).next().is_none()) {
             return Err("`Tokens::types` needs a type, such as `at+jwt`".to_owned());
@@ -101,7 +102,8 @@ impl Verifier for TokenVerifier {
     }
 
     fn scheme(&self) -> (&'static str, SecurityScheme) {
-        let (issuer, audience) = (&self.options.rules.issuers.0, &self.options.rules.audiences);
+        let issuer = &self.options.rules.issuers.0;
+        let audience = &self.options.rules.audiences;
         let scheme = HttpBuilder::new()
             .scheme(HttpAuthScheme::Bearer)
             .bearer_format("JWT")

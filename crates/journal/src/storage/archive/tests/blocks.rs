@@ -17,7 +17,9 @@ fn are_compressed(archive: &Archive) -> Vec<bool> {
 
 #[tokio::test]
 async fn both_forms_mix_and_give_the_same_segments() {
-    let (plain, mixed, mut random) = (Fixture::new(), Fixture::new(), Random::new(1));
+    let plain = Fixture::new();
+    let mixed = Fixture::new();
+    let mut random = Random::new(1);
     let mut values = vec![mixed.empty()];
     for step in 0..14 {
         let form = if step % 3 == 0 { Form::Plain } else { Form::Blocks };
@@ -34,7 +36,8 @@ async fn both_forms_mix_and_give_the_same_segments() {
 
 #[tokio::test]
 async fn only_segments_of_small_appends_need_a_second_compression() {
-    let (large, small) = (Fixture::new(), Fixture::new());
+    let large = Fixture::new();
+    let small = Fixture::new();
     let at_once = append_as(&large.empty(), 1500, Form::Blocks).await;
     assert_eq!(are_compressed(&at_once), [true; 2]);
     assert!(at_once.tail.end < at_once.tail.record_bytes / 3, "the tail is compressed too");
@@ -92,7 +95,8 @@ async fn records_of_any_size_are_read() {
 async fn a_corrupt_block_fails_alone_and_a_page_of_one_record_reads_no_further() {
     let fixture = Fixture::new();
     let archive = append_as(&fixture.empty(), 500, Form::Blocks).await;
-    let (path, block) = (SegmentName::original(1).path(&fixture.dir()), archive.tail.locate(300));
+    let path = SegmentName::original(1).path(&fixture.dir());
+    let block = archive.tail.locate(300);
     let (at, _) = block.expect("it is in the tail");
     flip(&path, at + 60);
     for offset in 1..=500 {

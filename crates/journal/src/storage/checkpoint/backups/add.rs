@@ -191,7 +191,8 @@ impl BackupStore {
             newest = own;
         }
         // A single process has no cluster, and may become one.
-        let (found, own) = (newest.cluster.clone(), origin.cluster.clone());
+        let found = newest.cluster.clone();
+        let own = origin.cluster.clone();
         if !found.is_empty() && !own.is_empty() && found != own {
             return Err(BackupError::OfAnotherCluster { dir: self.dir.clone(), found, own });
         }
@@ -215,7 +216,8 @@ impl BackupStore {
 
     /// Creates the manifest of a backup, whose pieces must be durable.
     async fn publish(&self, new: &BackupManifest) -> Result<(), BackupError> {
-        let (name, path) = (file_name(new.number), self.path(new.number));
+        let name = file_name(new.number);
+        let path = self.path(new.number);
         let bytes = Bytes::from(encode_whole(FileKind::Backup, (new.number, 0), &new.encode()));
         match self.objects.create(&name, bytes.clone()).await {
             // The store may have repeated a request whose answer was lost.

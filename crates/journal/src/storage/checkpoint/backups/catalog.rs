@@ -44,9 +44,10 @@ struct CatalogMessage {
 impl Catalog {
     /// Describes the backups with the sorted `numbers`.
     pub(super) fn read(store: &BackupStore, numbers: &[u64]) -> Result<Self, SegmentError> {
-        let cached = match store.is_directory() && numbers.len() <= FEW {
-            true => Vec::new(),
-            false => store.read_cache::<CatalogMessage>(CATALOG)?.entries,
+        let cached = if store.is_directory() && numbers.len() <= FEW {
+            Vec::new()
+        } else {
+            store.read_cache::<CatalogMessage>(CATALOG)?.entries
         };
         let mut catalog = Self { backups: Vec::new() };
         for &number in numbers {
@@ -75,7 +76,8 @@ impl Catalog {
 
     pub(super) fn push(&mut self, manifest: &BackupManifest) {
         let BackupManifest { number, erased, is_thinned, .. } = *manifest;
-        let (at_ms, incarnation) = (manifest.at.as_millis(), manifest.manifest.incarnation);
+        let at_ms = manifest.at.as_millis();
+        let incarnation = manifest.manifest.incarnation;
         self.backups.push((number, Ok(Entry { number, at_ms, incarnation, erased, is_thinned })));
     }
 

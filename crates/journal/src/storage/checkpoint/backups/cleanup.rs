@@ -97,7 +97,8 @@ impl AddedBackup {
 
     /// The backups before the newest `keep` readable ones, newest first.
     fn beyond(&self, keep: usize) -> Vec<u64> {
-        let (mut kept, mut old) = (0, Vec::new());
+        let mut kept = 0;
+        let mut old = Vec::new();
         for (number, entry) in self.catalog.backups.iter().rev() {
             match entry {
                 Ok(entry) if entry.incarnation != self.backup.position.incarnation => {}
@@ -113,7 +114,8 @@ impl AddedBackup {
 
     /// The backups that are older than a day and not the last of their day, newest first.
     fn thinned_out(&self) -> Vec<u64> {
-        let (mut later_day, mut old) = (None, Vec::new());
+        let mut later_day = None;
+        let mut old = Vec::new();
         let own = self.backup.position.incarnation;
         for entry in self.catalog.newest_first().filter(|it| it.is_thinned && it.incarnation == own)
         {

@@ -33,7 +33,8 @@ impl Backups {
         let store = BackupStore::open(files, self)?;
         let _lock = store.lock_if_any()?;
         let backup = store.read(store.find_number(which)?)?;
-        let (incarnation, marks) = (backup.manifest.incarnation, marks(&store, &backup)?);
+        let incarnation = backup.manifest.incarnation;
+        let marks = marks(&store, &backup)?;
         Ok(records(&store, &backup, |path, offset, bytes| {
             let position = Position { incarnation, partition: 0, offset };
             let mut effect = dumped(Record::decode_in(path, bytes)?, position);

@@ -107,10 +107,13 @@ impl ErasedPeople {
             return Ok((!list.is_empty()).then_some(incarnation));
         }
         let own = Self::read_file(files, &path);
-        let (is_corrupt, own) = (own.is_err(), Self::rebuilt_if_corrupt(own)?);
-        let (list, mut own) = (list.checked(journal).await?, own.checked(journal).await?);
+        let is_corrupt = own.is_err();
+        let own = Self::rebuilt_if_corrupt(own)?;
+        let list = list.checked(journal).await?;
+        let mut own = own.checked(journal).await?;
         if own.position < list.position {
-            (own.position, own.stamp) = (list.position, list.stamp);
+            own.position = list.position;
+            own.stamp = list.stamp;
         }
         if is_corrupt || own.position.1 < last {
             own.with_later(journal).await?.write_file(files, &path).await?;
@@ -129,15 +132,18 @@ impl ErasedPeople {
         }
         let is_applied = upto > Offset::ZERO && upto <= journal.applied().get();
         if !is_applied || (self.stamp.is_some() && journal.stamp(upto)? != self.stamp) {
-            (self.position, self.stamp) = ((journal.incarnation(), Offset::ZERO), None);
+            self.position = (journal.incarnation(), Offset::ZERO);
+            self.stamp = None;
         }
         Ok(self)
     }
 
     pub(super) async fn with_later(self, journal: &dyn Journal) -> Result<Self, BackupError> {
         const PAGE: usize = 500;
-        let (mut list, mut later) = (self.checked(journal).await?, Vec::new());
-        let (category, (incarnation, mut after)) = (person_record(""), list.position);
+        let mut list = self.checked(journal).await?;
+        let mut later = Vec::new();
+        let category = person_record("");
+        let (incarnation, mut after) = list.position;
         while after < journal.applied().get() {
             let page = journal
                 .page(after, &Filter::Names(&[Self::EVENT, Self::MESSAGE_EVENT]), PAGE)
@@ -301,7 +307,8 @@ impl ErasedPeople {
             self.add(id, None);
         }
         if self.position != (incarnation, upto) {
-            (self.position, self.stamp) = ((incarnation, upto), None);
+            self.position = (incarnation, upto);
+            self.stamp = None;
         }
     }
 }

@@ -98,7 +98,8 @@ struct PieceMessage {
 impl BackupManifest {
     /// The public description.
     pub(crate) fn backup(&self) -> Backup {
-        let (incarnation, offset) = (self.manifest.incarnation, self.manifest.offset());
+        let incarnation = self.manifest.incarnation;
+        let offset = self.manifest.offset();
         Backup {
             number: self.number,
             position: Position { incarnation, partition: 0, offset },
@@ -209,7 +210,8 @@ fn encode_pieces(pieces: &[StoredPiece]) -> Vec<PieceMessage> {
 fn decode_pieces(messages: &[PieceMessage]) -> Option<Vec<StoredPiece>> {
     let mut pieces = Vec::new();
     for piece in messages {
-        let (kind, hash) = (PieceKind::of_code(piece.kind)?, piece.hash.as_ref().try_into().ok()?);
+        let kind = PieceKind::of_code(piece.kind)?;
+        let hash = piece.hash.as_ref().try_into().ok()?;
         pieces.push(StoredPiece { kind, length: piece.length, hash, born: piece.born });
     }
     Some(pieces)

@@ -23,7 +23,8 @@ impl BackupStore {
         stored: &StoredPiece,
         take: TakeBytes<'_>,
     ) -> Result<(), SegmentError> {
-        let (name, path) = (stored.object(), self.piece_path(stored));
+        let name = stored.object();
+        let path = self.piece_path(stored);
         let corrupt = |what| Err(SegmentError::damaged(&path, 0, what));
         // Only whole files are large. For the others, a bucket needs one request.
         let is_ranged = stored.length > PIECE_BYTES || self.is_directory();
@@ -67,7 +68,8 @@ impl BackupStore {
 
     /// Reads a file in place, without verifying the hashes of its pieces.
     pub(super) fn open_file(&self, pieces: &[StoredPiece]) -> Arc<dyn File> {
-        let (objects, pieces) = (Arc::clone(&self.objects), pieces.to_vec());
+        let objects = Arc::clone(&self.objects);
+        let pieces = pieces.to_vec();
         window_file(length_of(&pieces), move |offset| {
             let mut start = 0;
             for stored in &pieces {
@@ -88,7 +90,8 @@ impl BackupStore {
         piece: &Piece,
         pieces: &[StoredPiece],
     ) -> Result<(), SegmentError> {
-        let (path, length) = (self.file_path(pieces), length_of(pieces));
+        let path = self.file_path(pieces);
+        let length = length_of(pieces);
         if piece.length() != length {
             let what = "its length differs from that in its manifest";
             return Err(SegmentError::damaged(&path, 0, what));

@@ -37,15 +37,19 @@ pub struct WholeBackup {
 impl WholeBackup {
     pub(super) fn read(store: BackupStore, which: Which) -> Result<Self, BackupError> {
         let lock = store.lock_if_any()?;
-        let (number, dir) = (store.find_number(which)?, store.dir.clone());
+        let number = store.find_number(which)?;
+        let dir = store.dir.clone();
         let catalog = Catalog::read(&store, &store.numbers()?)?;
         if !matches!(which, Which::Number(_)) {
             catalog.check_unambiguous(&store, number)?;
         }
         let corrupt = |faults| BackupError::Damaged { dir: dir.clone(), number, faults };
-        let one = |path: &Path, error: SegmentError| match store.is_outage(&error) {
-            true => BackupError::File(error),
-            false => corrupt(vec![FileReport::new(path.to_owned(), Err(error))]),
+        let one = |path: &Path, error: SegmentError| {
+            if store.is_outage(&error) {
+                BackupError::File(error)
+            } else {
+                corrupt(vec![FileReport::new(path.to_owned(), Err(error))])
+            }
         };
         let path = store.path(number);
         let backup_manifest = store.read(number).map_err(|error| one(&path, error))?;
@@ -139,8 +143,10 @@ impl WholeBackup {
         Box::pin(async move {
             let checkpoints = CheckpointStore::new(Arc::clone(files), dir.to_owned());
             checkpoints.empty().await?;
-            let (history, index) = (checkpoints.history_dir(), checkpoints.index_dir());
-            let (mut sealed, mut tables) = (Vec::new(), Vec::new());
+            let history = checkpoints.history_dir();
+            let index = checkpoints.index_dir();
+            let mut sealed = Vec::new();
+            let mut tables = Vec::new();
             let mut tail = self.backup_manifest.manifest.archive.tail;
             for (piece, stored) in self.backup_manifest.pieces() {
                 let (path, table) = match piece {
@@ -175,7 +181,8 @@ impl WholeBackup {
                 Archive::open(Arc::clone(files), history, checkpoints.options(), &segments)?;
             let durable =
                 DurableState::new(archive, Index::open(Arc::clone(files), index, &tables)?);
-            let (index, engine) = (self.backup_manifest.manifest.index, self.engine.clone());
+            let index = self.backup_manifest.manifest.index;
+            let engine = self.engine.clone();
             let manifest = checkpoints.write(incarnation, index, engine, &durable).await?;
             Ok(LogSnapshot { upto: Some(manifest.index), data: manifest.encode() })
         })
@@ -216,7 +223,8 @@ impl WholeBackup {
         path: &Path,
         table: Option<TableName>,
     ) -> Result<(), SegmentError> {
-        let (file, mut at) = (files.open(path, Open::Create).at(path)?, 0_u64);
+        let file = files.open(path, Open::Create).at(path)?;
+        let mut at = 0_u64;
         for stored in pieces {
             self.store.read_piece(stored, &mut |bytes| {
                 file.write_at(bytes, at).at(path)?;
@@ -240,7 +248,8 @@ fn erased_people(
 ) -> Result<ErasedPeople, BackupError> {
     let list = erased_lists::read(store)?;
     // A backup contains all earlier erasures, so the newest backup can be restored without the list.
-    let (number, known) = (backup.number, list.count().max(backup.erased));
+    let number = backup.number;
+    let known = list.count().max(backup.erased);
     if let Some(later) = catalog.find(number, &|later| later.erased > known)? {
         return Err(BackupError::ErasuresMissing {
             path: erased_lists::path(store),

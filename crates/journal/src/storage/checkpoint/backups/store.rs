@@ -75,9 +75,10 @@ pub(super) fn is_neutral(name: &str) -> bool {
 fn without_store(url: &Path) -> SegmentError {
     let url = url.to_string_lossy();
     let scheme = url.split(':').next().unwrap_or_default();
-    let message = match scheme.eq_ignore_ascii_case("s3") {
-        true => "a bucket needs the feature `s3` of `catga`, and the form s3://BUCKET/PREFIX",
-        false => "backups go only to a directory, or to s3://BUCKET/PREFIX",
+    let message = if scheme.eq_ignore_ascii_case("s3") {
+        "a bucket needs the feature `s3` of `catga`, and the form s3://BUCKET/PREFIX"
+    } else {
+        "backups go only to a directory, or to s3://BUCKET/PREFIX"
     };
     let shown = if url.contains(['@', '?']) { format!("{scheme}://…") } else { url.to_string() };
     SegmentError::io(Path::new(&shown), io::Error::new(io::ErrorKind::Unsupported, message))
@@ -199,9 +200,10 @@ impl BackupStore {
 
     /// The names at the top. A missing directory is an error.
     pub(super) fn names(&self) -> Result<Vec<String>, SegmentError> {
-        match self.is_directory() {
-            true => self.files.list(&self.dir).at(&self.dir),
-            false => self.objects.list("").at(&self.dir),
+        if self.is_directory() {
+            self.files.list(&self.dir).at(&self.dir)
+        } else {
+            self.objects.list("").at(&self.dir)
         }
     }
 

@@ -52,8 +52,8 @@ pub(super) async fn run(
     if store.is_directory() {
         return Ok(sweep_directory(store, &unlisted).await?);
     }
-    let (before, mut unused) =
-        (store.read_cache::<UnusedMessage>(UNUSED)?, UnusedMessage::default());
+    let before = store.read_cache::<UnusedMessage>(UNUSED)?;
+    let mut unused = UnusedMessage::default();
     // Later pieces belong to a running backup.
     unlisted.retain(|piece| piece.born <= newest);
     for piece in unlisted {
@@ -76,7 +76,8 @@ fn unlisted(
     store: &BackupStore,
     check_cancelled: CancelCheck<'_>,
 ) -> Result<BTreeSet<StoredPiece>, BackupError> {
-    let (mut unlisted, mut read_upto) = (store.stored_pieces()?, None);
+    let mut unlisted = store.stored_pieces()?;
+    let mut read_upto = None;
     let mut is_complete = false;
     while !is_complete {
         is_complete = true;

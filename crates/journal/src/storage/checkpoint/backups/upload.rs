@@ -63,7 +63,8 @@ impl<'a> Upload<'a> {
         before: Option<BackupManifest>,
         check_cancelled: CancelCheck<'a>,
     ) -> Self {
-        let (mut base, mut known) = (BTreeMap::new(), BTreeSet::new());
+        let mut base = BTreeMap::new();
+        let mut known = BTreeSet::new();
         if let Some(before) = before {
             known.extend(before.stored());
             for (piece, stored) in before.pieces() {
@@ -93,7 +94,8 @@ impl<'a> Upload<'a> {
             }
         }
         if let Some(first) = self.lost.first().map(|it| self.store.piece_path(it)) {
-            let (count, first) = (self.lost.len(), first.display());
+            let count = self.lost.len();
+            let first = first.display();
             tracing::warn!(count, %first, "a piece in the backups is corrupt; copying it again");
         }
         self.base.retain(|_, (_, stored)| !stored.iter().any(|it| self.lost.contains(it)));
@@ -178,7 +180,8 @@ impl<'a> Upload<'a> {
         let mut read = |offset, count| {
             source.read(PieceOffset { piece: number, offset }, count).map_err(BackupError::from)
         };
-        let (kind, rest) = (PieceKind::of(&piece), from..piece.length());
+        let kind = PieceKind::of(&piece);
+        let rest = from..piece.length();
         stored.extend(match kind {
             PieceKind::Engine => self.store_engine(piece.length(), &mut read).await?,
             _ => self.store_range(kind, joined, rest, &mut read).await?,

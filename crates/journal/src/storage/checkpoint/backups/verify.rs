@@ -116,7 +116,9 @@ pub(super) fn verify(
         Ok(names) => names,
         Err(error) => return Ok(vec![FileReport::new(store.dir.clone(), Err(error))]),
     };
-    let (mut verifier, mut reports, mut most_erased) = (Verifier::new(store), Vec::new(), (0, 0));
+    let mut verifier = Verifier::new(store);
+    let mut reports = Vec::new();
+    let mut most_erased = (0, 0);
     for name in names.iter().filter(|name| !is_neutral(name)) {
         if only.is_some() && number(name) != only {
             continue;
@@ -281,7 +283,9 @@ fn described(backup_manifest: &BackupManifest) -> String {
         "" => format!("node `{}`", backup.node),
         cluster => format!("cluster `{cluster}`, by node `{}`", backup.node),
     };
-    let (position, at, pieces) = (backup.position, backup.at, counted_noun(backup.pieces, "piece"));
+    let position = backup.position;
+    let at = backup.at;
+    let pieces = counted_noun(backup.pieces, "piece");
     format!("{of}, position {position}, {at}, {pieces} of {}", counted_noun(backup.bytes, "byte"))
 }
 

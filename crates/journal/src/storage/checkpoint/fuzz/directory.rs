@@ -91,7 +91,8 @@ fn dump(files: &Arc<dyn Files>) -> (Vec<String>, Option<String>) {
 /// checksums were fixed up.
 #[test]
 fn journal_directory_returns_written_effects_or_an_error() {
-    let (good, runtime) = (files(), runtime());
+    let good = files();
+    let runtime = runtime();
     let (expected, error) = dump(&put(&runtime, &good));
     assert!(error.is_none() && expected.len() > 20, "{error:?} {}", expected.len());
     let total: usize = good.iter().map(|(_, bytes)| bytes.len()).sum();

@@ -28,10 +28,12 @@ fn archive(choices: &mut Choices<'_>) -> archive::ArchiveManifest {
         });
         next = last + 1;
     }
-    let (last, hash) = (next + u64::from(choices.byte()), choices.number());
-    let tail = match choices.flip() {
-        true => TailState { first: next, last, end: 1 + u64::from(choices.byte()), hash },
-        false => TailState { first: next, last: next - 1, end: 0, hash },
+    let last = next + u64::from(choices.byte());
+    let hash = choices.number();
+    let tail = if choices.flip() {
+        TailState { first: next, last, end: 1 + u64::from(choices.byte()), hash }
+    } else {
+        TailState { first: next, last: next - 1, end: 0, hash }
     };
     archive::ArchiveManifest { sealed, tail }
 }

@@ -27,7 +27,8 @@ fn read(files: &dyn Files, path: &Path) -> Vec<u8> {
 /// Compares the headers and the frames of two files, without padding.
 fn assert_same(kept: &[u8], offered: &[u8], kind: FileKind) {
     let read = |bytes: &[u8]| {
-        let (disk, path) = (SimDisk::new(1), Path::new("/file"));
+        let disk = SimDisk::new(1);
+        let path = Path::new("/file");
         disk.open(path, Open::Create).expect("a file").write_at(bytes, 0).expect("written");
         let reader = SegmentReader::open(&disk, path, kind).expect("a head");
         let mut scan = reader.scan();

@@ -70,7 +70,8 @@ fn corrupted_log_reads_as_written_or_errors() {
     let runtime = runtime();
     let _within = runtime.enter();
     let host = VirtualHost::new(1);
-    let (disk, host) = (host.disk().clone(), host as Arc<dyn Host>);
+    let disk = host.disk().clone();
+    let host = host as Arc<dyn Host>;
     let expected = runtime.block_on(write_log(&host, Arc::new(disk.clone())));
     let name = |path: &Path| path.file_name().expect("a file").to_string_lossy().into_owned();
     let paths =

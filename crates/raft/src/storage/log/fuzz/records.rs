@@ -26,7 +26,8 @@ fn any_record(choices: &mut Choices<'_>) -> Frame {
     match choices.byte() % 4 {
         0 => frame(VOTE, 0, encode_vote(&vote)),
         1 => {
-            let (vote, purged) = (Some(vote), choices.flip().then_some(log_id));
+            let vote = Some(vote);
+            let purged = choices.flip().then_some(log_id);
             let oldest = purged.map(|purged| purged.index);
             let state = HardState { vote, purged, oldest, committed: purged };
             frame(STATE, 0, encode_state(&state))
