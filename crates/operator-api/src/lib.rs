@@ -1,0 +1,5 @@
+//! The requests and replies of the operators' routes, `/cluster/…`, with one module for each family of routes.
+//!
+//! The server serializes these types, and the command line reads them. The OpenAPI document and the types of the
+//! dashboard are derived from them. During a rollout the reader may be another release than the server, so no type
+//! rejects a field that it does not know.
