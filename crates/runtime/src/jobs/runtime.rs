@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use catga_host::BoxFuture;
-use catga_vocabulary::{Fault, Timestamp};
+use catga_vocabulary::{Fault, Offset, Timestamp};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -40,11 +40,12 @@ pub(crate) struct SendRuntime {
     pub(super) metrics: SendMetrics,
 }
 
-/// Whether a subscriber took `SendFailed`, at a time of the host's clock.
+/// Whether a subscriber took `SendFailed`, at a time of the host's clock and an offset of the journal.
 #[derive(Clone, Copy)]
 pub(super) struct WantedAt {
     pub(super) is_wanted: bool,
     pub(super) at: Duration,
+    pub(super) applied: Offset,
 }
 
 pub(super) struct SendMetrics {

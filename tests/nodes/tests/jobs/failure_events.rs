@@ -5,6 +5,7 @@ use catga::prelude::*;
 use catga::{RecordedEvent, SendState};
 use catga_host::Host;
 use catga_testkit::run;
+use catga_tests::cluster::TestCluster;
 use catga_tests::invoices::*;
 use catga_tests::office::{HOUR, MINUTE, SECOND};
 
@@ -69,6 +70,39 @@ fn nothing_is_recorded_until_a_subscriber_wants_it_and_a_rollback_misses_nothing
         assert_eq!(release(true).await, (1, 1));
         assert_eq!(release(false).await, (2, 1), "the subscriber still has its cursor");
         assert_eq!(release(true).await, (3, 3));
+    });
+}
+
+#[test]
+fn a_job_with_a_transaction_records_its_failure_as_soon_as_another_node_has_the_subscriber() {
+    run(1, async |host| {
+        let server = MailServer::up(&host);
+        let cluster = TestCluster::in_memory(&host);
+        let node = cluster.start(0, server.builder().balanced()).await;
+        let is_recorded = async |has_tx: bool| {
+            let before = failures(&node).await.len();
+            let sent = server.transact(&node, move |tx| {
+                if has_tx {
+                    tx.send(Book { invoice: REJECTED });
+                } else {
+                    tx.send(mail(REJECTED));
+                }
+            });
+            sent.await.expect("sent");
+            host.sleep(SECOND / 50).await;
+            failures(&node).await.len() > before
+        };
+        assert!(!is_recorded(true).await);
+
+        let _other = cluster.start(1, Catga::builder().service(|_| Marks).balanced()).await;
+        for _ in 0..500 {
+            let is_wanted = is_recorded(false).await;
+            let is_recorded_with_tx = is_recorded(true).await;
+            if is_wanted {
+                return assert!(is_recorded_with_tx);
+            }
+        }
+        panic!("the subscriber has never run");
     });
 }
 

@@ -231,7 +231,7 @@ impl DueSend<'_> {
     }
 
     /// True if a failure of this send records the event [`SendFailed`]. What the node has found out about the
-    /// subscribers within `age_max` is used again.
+    /// subscribers within `age_max` is used again, unless a first subscriber may have come before this job was sent.
     ///
     /// There is no event if the send has recorded one before an operator retried it, if another failure has led to the
     /// send, or if it repeats the compensation of a saga.
@@ -246,14 +246,16 @@ impl DueSend<'_> {
 
         let now = self.scheduler.node.host.now();
         let known = *self.sends.wanted.lock();
-        if let Some(WantedAt { is_wanted, at }) = known
+        if let Some(WantedAt { is_wanted, at, applied }) = known
             && now.saturating_sub(at) < age_max
+            && (is_wanted || self.send.offset <= applied)
         {
             return Ok(is_wanted);
         }
+        let applied = self.scheduler.node.journal.applied().get();
         let is_wanted =
             (self.sends.is_failure_wanted)(&self.scheduler.commands, SendFailed::NAME).await?;
-        *self.sends.wanted.lock() = Some(WantedAt { is_wanted, at: now });
+        *self.sends.wanted.lock() = Some(WantedAt { is_wanted, at: now, applied });
         Ok(is_wanted)
     }
 
