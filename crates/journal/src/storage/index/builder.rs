@@ -14,6 +14,16 @@ use crate::storage::segment::{
 /// The smallest size that can be allocated for a new file.
 const HEADER_BYTES: u64 = 64;
 
+/// The few tables of a store that have more keys than this have most of its keys. Their filters and footers would take
+/// most of its memory, so they get fewer bits and larger blocks.
+pub(super) const LARGE_TABLE_KEYS: u64 = 4 << 20;
+const LARGE_BLOCK_FACTOR: usize = 4;
+
+/// With these bits for each key, one percent of other keys pass the filter of a store's table, and a tenth that of a
+/// large one.
+const KEY_BITS: u64 = 11;
+const LARGE_TABLE_KEY_BITS: u64 = 6;
+
 #[derive(Debug)]
 pub(super) struct TableBuilder {
     pub(super) name: TableName,
@@ -53,10 +63,14 @@ impl TableBuilder {
                 made => break (name, made?),
             }
         };
-        let filter = if dir.options.is_portable {
+        let mut options = dir.options;
+        let filter = if options.is_portable {
             TableFilter::spread(keys)
+        } else if keys <= LARGE_TABLE_KEYS {
+            TableFilter::split(keys, KEY_BITS)
         } else {
-            TableFilter::split(keys)
+            options.block_bytes *= LARGE_BLOCK_FACTOR;
+            TableFilter::split(keys, LARGE_TABLE_KEY_BITS)
         };
         Ok(Self {
             name,
@@ -71,7 +85,7 @@ impl TableBuilder {
             hash: 0,
             filter,
             count: 0,
-            options: dir.options,
+            options,
             tally: 0,
             tallies: Vec::new(),
         })
@@ -160,9 +174,10 @@ impl TableBuilder {
             self.writer.push(TALLIES, 0, &[&encoded]);
         }
         let filter_bytes = self.filter.as_bytes().len() as u64;
-        let footer =
-            self.footer_builder.footer(self.count, self.blocks_end, filter_bytes, self.hash);
-        let footer_at = self.writer.push(FOOTER, 0, &[&footer.encode()]);
+        let lines = std::mem::take(&mut self.footer_builder);
+        let footer = lines.footer(self.count, self.blocks_end, filter_bytes, self.hash);
+        let (head, rest) = footer.encode();
+        let footer_at = self.writer.push(FOOTER, 0, &[&head, rest]);
         self.writer.push(TRAILER, 0, &[&footer_at.to_le_bytes()]);
         self.writer.seal();
         self.writer.commit().await?;

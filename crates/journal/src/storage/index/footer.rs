@@ -52,7 +52,7 @@ impl FooterBuilder {
     }
 
     pub(super) fn footer(
-        &self,
+        self,
         count: u64,
         blocks_end: u64,
         filter_bytes: u64,
@@ -69,12 +69,12 @@ fn number(value: u64) -> u32 {
 }
 
 impl Footer {
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(HEAD_BYTES + self.bytes.len());
-        numbers::put(&mut bytes, &[self.count, self.blocks_end, self.filter_bytes, self.hash]);
-        bytes.put_u32_le(number(self.blocks as u64));
-        bytes.put_slice(&self.bytes);
-        bytes
+    /// Encodes it in two parts, so that the large second one is not copied.
+    pub(super) fn encode(&self) -> (Vec<u8>, &[u8]) {
+        let mut head = Vec::with_capacity(HEAD_BYTES);
+        numbers::put(&mut head, &[self.count, self.blocks_end, self.filter_bytes, self.hash]);
+        head.put_u32_le(number(self.blocks as u64));
+        (head, &self.bytes)
     }
 
     /// None if the bytes are not a footer.

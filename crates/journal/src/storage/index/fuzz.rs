@@ -85,12 +85,16 @@ fn footer_and_blocks_are_decoded_or_rejected() {
             let value = choices.flip().then(|| choices.bytes(12));
             block::put(&mut block, choices.bytes(12), value);
         }
-        let mut footer = lines.footer(9, 64 + 8 * 20, choices.number(), choices.number()).encode();
+        let encode = |footer: &Footer| {
+            let (head, rest) = footer.encode();
+            [&head[..], rest].concat()
+        };
+        let mut footer = encode(&lines.footer(9, 64 + 8 * 20, choices.number(), choices.number()));
         choices.change(&mut footer);
         let (read, memory) = allocated(|| Footer::decode(footer.clone().into()));
         assert!(memory.total <= 256 + footer.len(), "{memory:?}");
         if let Some(read) = read {
-            assert_eq!(read.encode(), footer);
+            assert_eq!(encode(&read), footer);
             for number in 0..read.blocks {
                 let (at, end) = read.block_range(number);
                 assert!(at < end && read.key(number).len() <= footer.len());

@@ -134,7 +134,7 @@ fn filter(
     footer: &Footer,
     scan: &mut Scan,
 ) -> Result<TableFilter, SegmentError> {
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(footer.filter_bytes.min(reader.len()?) as usize);
     let mut kind = FILTER;
     while (bytes.len() as u64) < footer.filter_bytes {
         let frame = scan.expect_next()?;

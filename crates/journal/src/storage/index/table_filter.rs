@@ -7,9 +7,6 @@ use crate::storage::segment::FrameKind;
 /// The size of the part of a split filter that has all bits of a key: eight words, each with one of them.
 const PART_BYTES: usize = 32;
 
-/// With this many bits for each key, about one percent of other keys pass a split filter.
-const KEY_BITS: u64 = 11;
-
 /// A spread filter of up to this many keys has 16 bits for each in place of 10, so that a twelfth as many other keys
 /// pass it. A false positive costs the read of a block in a table of any size, and small tables are many but take little
 /// memory.
@@ -28,8 +25,8 @@ impl TableFilter {
         Self::Spread(BloomFilter::with_capacity(capacity))
     }
 
-    pub(super) fn split(keys: u64) -> Self {
-        let parts = (keys * KEY_BITS).div_ceil(8 * PART_BYTES as u64).max(1);
+    pub(super) fn split(keys: u64, bits_per_key: u64) -> Self {
+        let parts = (keys * bits_per_key).div_ceil(8 * PART_BYTES as u64).max(1);
         let parts = usize::try_from(parts).expect("the filter fits into memory");
         Self::Split(vec![0; parts * PART_BYTES])
     }
@@ -109,7 +106,7 @@ mod tests {
     #[test]
     fn split_filter_contains_every_key_and_few_others() {
         let key = |number: u64| hash(format!("order-{number}").as_bytes());
-        let mut filter = TableFilter::split(10_000);
+        let mut filter = TableFilter::split(10_000, 11);
         (0..10_000).for_each(|number| filter.put(key(number)));
         assert!((0..10_000).all(|number| filter.may_contain(key(number))));
         let others = (10_000..110_000).filter(|number| filter.may_contain(key(*number))).count();

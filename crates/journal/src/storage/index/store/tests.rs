@@ -378,3 +378,24 @@ async fn no_reads_rewrite_a_large_table_for_a_small_one() {
     assert_eq!(store.snapshot().layers.len(), 2);
     assert!(!read_until_merge(&store));
 }
+
+#[tokio::test]
+async fn a_large_table_takes_about_half_the_memory_for_a_key_and_finds_each() {
+    use crate::storage::index::bloom_filter::hash;
+    use crate::storage::index::builder::{LARGE_TABLE_KEYS, TableBuilder};
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let index = Index::with_options(Arc::new(Disk), dir.path().into(), OPTIONS).expect("opens");
+    let keys = || (0..2000_u64).map(u64::to_be_bytes);
+    let mut sizes = Vec::new();
+    for planned in [LARGE_TABLE_KEYS, LARGE_TABLE_KEYS + 1] {
+        let mut builder = TableBuilder::create(&index.dir, planned).expect("created");
+        keys().for_each(|key| builder.push(&key, Some(b"value")));
+        let table = builder.finish(&index.dir).await.expect("written").expect("not empty");
+        for key in keys() {
+            assert_eq!(table.get(&key, hash(&key)).expect("read"), Some(Some("value".into())));
+        }
+        sizes.push((table.footer.filter_bytes, table.footer.len()));
+    }
+    assert!(sizes[1].0 * 10 < sizes[0].0 * 6 && sizes[1].1 * 3 < sizes[0].1, "{sizes:?}");
+}
