@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use catga::host::read_text;
 use catga_host::tls_client::NO_TLS;
+use catga_operator_api::problem::ProblemSummary;
 use hyper::StatusCode;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -42,17 +44,40 @@ pub(crate) struct Response {
     answer: Answer,
 }
 
+/// The body of a response. It dereferences to its type in `catga_operator_api`.
+#[derive(Debug)]
+pub(crate) struct Reply<T> {
+    pub(crate) body: T,
+    /// The body as the node has sent it, for `-o json`. A newer node may send fields that `T` lacks.
+    pub(crate) json: Value,
+}
+
+impl<T> Deref for Reply<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.body
+    }
+}
+
 impl Response {
-    /// The body; null if it is not JSON.
-    pub(crate) fn value(&self) -> Value {
-        self.answer.json().unwrap_or_default()
+    /// Decodes the body. If the node has rejected the request, the error is its reason.
+    pub(crate) fn reply<T: DeserializeOwned>(&self) -> Result<Reply<T>, CommandError> {
+        let json = self.answer.json::<Value>().ok_or_else(|| rejection(self))?;
+        match T::deserialize(&json) {
+            Ok(body) => Ok(Reply { body, json }),
+            Err(_) if !self.status.is_success() => Err(rejection(self)),
+            Err(error) => {
+                let why = format!("cannot decode the response of {}: {error}", self.at);
+                Err(CommandError::new(UNEXPECTED, why))
+            }
+        }
     }
 
     /// The code and the detail of the problem document with which a node rejects a request.
     pub(crate) fn problem(&self) -> Option<CommandError> {
-        let problem = self.value();
-        let detail = printable(problem["detail"].as_str()?);
-        Some(CommandError::new(problem["code"].as_str().unwrap_or(UNEXPECTED), detail))
+        let ProblemSummary { code, detail } = self.answer.json()?;
+        Some(CommandError::new(code.as_deref().unwrap_or(UNEXPECTED), printable(&detail)))
     }
 }
 
@@ -152,9 +177,12 @@ impl NodeApi {
         expect(self.send_as_operator(call).await?, status)
     }
 
-    pub(crate) async fn get(&mut self, path: &str) -> Result<Value, CommandError> {
-        let answer = self.request(Call::get(path), StatusCode::OK).await?;
-        answer.json().ok_or_else(|| format!("cannot decode the response to GET {path}").into())
+    /// Reads `path` with the admin token.
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &mut self,
+        path: &str,
+    ) -> Result<Reply<T>, CommandError> {
+        self.request(Call::get(path), StatusCode::OK).await?.reply()
     }
 
     pub(crate) async fn status(&mut self) -> Result<Status, CommandError> {

@@ -4,15 +4,17 @@ use std::error::Error;
 use std::fmt::Display;
 use std::time::Duration;
 
+use catga_operator_api::Page;
 use clap::Args;
 use hyper::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::{Value, json};
+use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use crate::client::Call;
 use crate::data_dir::data_dirs;
 use crate::node::NodeApi;
-use crate::output::{printable, quoted, table_of};
+use crate::output::{Row, printable, quoted, table_of};
 use crate::{Done, Output};
 
 /// The request timeout. It exceeds a node's deadlines for a read and a write.
@@ -57,17 +59,27 @@ impl Target {
         Ok(NodeApi::new(&self.at, timeout).await?)
     }
 
-    /// Prints what is at `path`.
-    pub(crate) async fn show(&self, path: &str, text: &dyn Fn(&Value) -> String) -> Done {
-        let json = self.connect().await?.get(path).await?;
-        self.output.write(&json, || text(&json))
+    /// Prints the reply at `path`.
+    pub(crate) async fn show<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        text: impl FnOnce(&T) -> String,
+    ) -> Done {
+        let reply = self.connect().await?.get::<T>(path).await?;
+        self.output.write(&reply.json, || text(&reply.body))
     }
 
-    /// Prints the page at `path`, whose items are `what`.
-    pub(crate) async fn list(&self, path: &str, what: &str, columns: &[&str]) -> Done {
-        let json = self.connect().await?.get(path).await?;
-        let items = json["items"].as_array().ok_or("the response has no list of items")?;
-        self.output.write(&json, || page_text(items, json["next"].as_str(), what, columns))
+    /// Prints the page or the list at `path`, whose items are `what`.
+    pub(crate) async fn list<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        what: &str,
+        row: fn(&T) -> Row,
+    ) -> Done {
+        let text = |page: &Page<T>| {
+            page_text(&Vec::from_iter(page.items.iter().map(row)), page.next.as_deref(), what)
+        };
+        self.show(path, text).await
     }
 
     /// Requests a change, and prints `done` once it is recorded.
@@ -77,19 +89,14 @@ impl Target {
     }
 }
 
-/// A page whose `items` are `what`, as text. A page may be empty although a `next` one follows.
-pub(crate) fn page_text(
-    items: &[Value],
-    next: Option<&str>,
-    what: &str,
-    columns: &[&str],
-) -> String {
+/// A page whose `rows` are `what`, as text. A page may be empty although a `next` one follows.
+pub(crate) fn page_text(rows: &[Row], next: Option<&str>, what: &str) -> String {
     let from = next.map(|next| format!("--from {}", quoted(&printable(next))));
     match from {
-        None if items.is_empty() => format!("no {what}"),
-        None => table_of(items, columns),
-        Some(from) if items.is_empty() => format!("none so far; search further with {from}"),
-        Some(from) => format!("{}\nThere are more: {from}", table_of(items, columns)),
+        None if rows.is_empty() => format!("no {what}"),
+        None => table_of(rows),
+        Some(from) if rows.is_empty() => format!("none so far; search further with {from}"),
+        Some(from) => format!("{}\nThere are more: {from}", table_of(rows)),
     }
 }
 

@@ -1,3 +1,5 @@
+//! Prints the result of a command, as text or as JSON.
+
 use std::error::Error;
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -70,27 +72,52 @@ pub(crate) fn add_row(table: &mut Table, cells: &[&dyn Display]) {
     table.add_row(cells);
 }
 
-/// A table of the fields `names` of each item.
-pub(crate) fn table_of(items: &[Value], names: &[&str]) -> String {
-    let row =
-        |item: &Value| -> Vec<String> { names.iter().map(|name| cell(&item[*name])).collect() };
-    crate::table::of_rows(names, items.iter().map(row).collect())
+/// The cells of a line of a table, each with the name of its field. [`row!`] makes it.
+pub(crate) type Row = Vec<(&'static str, Value)>;
+
+/// The [`Row`] with these fields of an item, as in `row!(send; name, last_error, due: send.due.is_some())`. A field
+/// with an expression shows that in place of its own value.
+macro_rules! row {
+    (@value $item:expr, $field:ident) => { &$item.$field };
+    (@value $item:expr, $field:ident, $value:expr) => { &$value };
+    ($item:expr; $($field:ident $(: $value:expr)?),+ $(,)?) => {
+        vec![$((
+            stringify!($field),
+            serde_json::json!($crate::output::row!(@value $item, $field $(, $value)?)),
+        )),+]
+    };
+}
+pub(crate) use row;
+
+/// A table of `rows`, which all have the same fields.
+pub(crate) fn table_of(rows: &[Row]) -> String {
+    let fields = rows.first().into_iter().flatten();
+    let head = Vec::from_iter(fields.map(|(field, _)| json_name(field)));
+    let cells = |row: &Row| Vec::from_iter(row.iter().map(|(_, value)| cell(value)));
+    let head = Vec::from_iter(head.iter().map(String::as_str));
+    crate::table::of_rows(&head, rows.iter().map(cells).collect())
 }
 
-/// A line for each of the fields `names` that has a value.
-pub(crate) fn lines_of(item: &Value, names: &[&str]) -> String {
-    let given = names.iter().filter(|name| !item[**name].is_null());
-    given.map(|name| format!("{name:<10} {}\n", cell(&item[*name]))).collect()
+/// Removes each of these `fields` from the `rows` if no row has a value for it.
+pub(crate) fn hide_if_empty(rows: &mut [Row], fields: &[&str]) {
+    for field in fields {
+        if rows.iter().flatten().all(|(name, value)| name != field || value.is_null()) {
+            rows.iter_mut().for_each(|row| row.retain(|(name, _)| name != field));
+        }
+    }
 }
 
-/// Empty if `list` is not an array.
-pub(crate) fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
+/// A line for each field of `row` that has a value.
+pub(crate) fn lines_of(row: &Row) -> String {
+    let given = row.iter().filter(|(_, value)| !value.is_null());
+    given.map(|(field, value)| format!("{:<10} {}\n", json_name(field), cell(value))).collect()
 }
 
-/// Empty if `value` is not a string.
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// The name that a field has in JSON: `lastError` for `last_error`.
+fn json_name(field: &str) -> String {
+    let mut words = field.split('_');
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |name, word| name + &word[..1].to_uppercase() + &word[1..])
 }
 
 fn cell(value: &Value) -> String {

@@ -1,11 +1,13 @@
 //! Lists and removes recorded schedules.
 
+use catga_operator_api::schedules::Schedule;
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::Done;
 use crate::client::Call;
 use crate::operator::{Target, encoded};
+use crate::output::row;
 use crate::pauses::{self, NewPause, Work};
 
 /// The commands for schedules.
@@ -30,9 +32,9 @@ pub(crate) enum SchedulesCommand {
 pub(crate) async fn run(command: SchedulesCommand, target: &Target) -> Done {
     match command {
         SchedulesCommand::List => {
-            let columns = ["name", "cron", "last", "next"];
+            let row = |schedule: &Schedule| row!(schedule; name, cron, last, next);
             let what = "schedules are declared; `sends list` shows those that handlers have made";
-            target.list("/cluster/schedules", what, &columns).await?;
+            target.list("/cluster/schedules", what, row).await?;
             pauses::list(&["schedule"], target).await
         }
         SchedulesCommand::Pause(it) => pauses::pause("schedule", it, target).await,

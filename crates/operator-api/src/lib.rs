@@ -3,3 +3,10 @@
 //! The server serializes these types, and the command line reads them. The OpenAPI document and the types of the
 //! dashboard are derived from them. During a rollout the reader may be another release than the server, so no type
 //! rejects a field that it does not know.
+//! For the same reason a state is a `String`, and a new field is an `Option` or has `#[serde(default)]`.
+
+mod list;
+pub mod problem;
+pub mod schedules;
+
+pub use list::{List, Page};

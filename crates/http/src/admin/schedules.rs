@@ -1,9 +1,9 @@
 //! Lists schedules, and removes those of former releases.
 
 use axum::http::Method;
+use catga_operator_api::List;
+use catga_operator_api::schedules::Schedule;
 use catga_runtime::ScheduleStatus;
-use catga_vocabulary::Timestamp;
-use serde::Serialize;
 
 use super::request::{AdminRequest, AdminRoute, Answer, done, found};
 use crate::Role;
@@ -18,8 +18,8 @@ const LIST: BuiltIn = BuiltIn {
     name: "ListSchedules",
     summary: "Lists the schedules",
     role: Some(Role::Viewer),
-    answer: "`items`, each with `name`, `cron`, `last` and `next`",
-    reply: Reply::Named(named!(Schedules, "CatgaSchedules")),
+    answer: "The schedules that a leader has recorded, in the order of their names",
+    reply: Reply::Named(named!(List<Schedule>, "CatgaSchedules")),
     ..BuiltIn::FOR_OPERATORS
 };
 
@@ -36,34 +36,10 @@ const REMOVE: BuiltIn = BuiltIn {
     ..LIST
 };
 
-/// The schedules that a leader has recorded.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSchedules))]
-struct Schedules {
-    /// In the order of their names.
-    items: Vec<Schedule>,
-}
-
-/// A schedule. Viewers get all of it, so it has nothing of the command.
-#[derive(Debug, Serialize)]
-#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = CatgaSchedule))]
-struct Schedule {
-    /// Its name.
-    name: String,
-    /// Its cron expression and time zone.
-    cron: String,
-    /// The last occurrence that was sent.
-    #[cfg_attr(test, schema(required, value_type = Option<String>))]
-    last: Option<Timestamp>,
-    /// The next occurrence; null if this node does not have the schedule.
-    #[cfg_attr(test, schema(required, value_type = Option<String>))]
-    next: Option<Timestamp>,
-}
-
 async fn list(request: &mut AdminRequest) -> Answer {
     let item = |ScheduleStatus { name, cron, last, next, .. }| Schedule { name, cron, last, next };
     let all = request.checked()?.node.schedules().await?;
-    found(&Schedules { items: all.into_iter().map(item).collect() })
+    found(&List { items: all.into_iter().map(item).collect() })
 }
 
 async fn remove(request: &mut AdminRequest) -> Answer {

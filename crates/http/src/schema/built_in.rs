@@ -16,8 +16,18 @@ pub(crate) struct Named {
     pub(crate) derived: fn() -> super::json::Schemas,
 }
 
-/// The [`Named`] of a type, which has this name in the document.
+/// The [`Named`] of a type, which has this name in the document. A list, such as `Page<Lease>`, can have any name.
 macro_rules! named {
+    ($list:ident<$item:ty>, $name:literal) => {
+        $crate::schema::built_in::Named {
+            name: $name,
+            #[cfg(test)]
+            derived: || {
+                let list = ($name.to_owned(), <$list<$item> as utoipa::PartialSchema>::schema());
+                [vec![list], $crate::schema::built_in::derived::<$item>()].concat()
+            },
+        }
+    };
     ($type:ty, $name:literal) => {
         $crate::schema::built_in::Named {
             name: $name,

@@ -1,0 +1,13 @@
+//! The body of a response with which a node rejects a request.
+
+use serde::Deserialize;
+
+/// The part of a problem document (RFC 9457) that the command line reads. `catga_http::Problem` writes the document,
+/// for the routes of programs too.
+#[derive(Clone, Debug, Deserialize)]
+pub struct ProblemSummary {
+    /// The stable code of the kind of problem.
+    pub code: Option<String>,
+    /// What happened, and what to do.
+    pub detail: String,
+}
