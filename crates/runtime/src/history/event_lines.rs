@@ -15,7 +15,7 @@
 //! - [`import`]: skips the lines that are already recorded, and collects the others into batches.
 //! - [`batch`]: carries a batch to the leader, and brings back the *receipt*, which says how many lines are recorded.
 //! - [`recording`]: checks the lines on the leader, and commits their effects.
-//! - [`other_imports`]: refuses the streams that another import has written to.
+//! - [`event_import_mark`]: refuses the streams that another import has written to.
 //! - [`own_streams`]: on one of several shards, refuses the streams that have events from elsewhere.
 //! - [`personal`]: encrypts the personal data in a line.
 //!
@@ -29,7 +29,7 @@ mod fuzz;
 mod import;
 pub(crate) mod left_behind;
 mod line;
-mod other_imports;
+mod event_import_mark;
 mod own_streams;
 mod personal;
 mod recording;

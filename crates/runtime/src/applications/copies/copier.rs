@@ -5,10 +5,10 @@
 //! copied. The commit requires that the cursor has not moved meanwhile, so a former leader cannot copy a page a second
 //! time.
 //!
-//! [`imported_types`] decides which event types a read asks for, since two releases of the program may import different
+//! [`copied_types`] decides which event types a read asks for, since two releases of the program may import different
 //! ones.
 
-mod imported_types;
+mod copied_types;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

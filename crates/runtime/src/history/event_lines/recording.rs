@@ -17,7 +17,7 @@ use super::PortableEvents;
 use super::batch::{Batch, LINES_MAX, Prefix, Receipt, decode};
 use super::event_types::{EventType, EventTypes};
 use super::line::{Line, LineBoundary};
-use super::other_imports::ImportMark;
+use super::event_import_mark::EventImportMark;
 use super::own_streams::{self, Versions};
 use super::personal::BatchPeople;
 use crate::base::context::last_event;
@@ -41,7 +41,7 @@ struct Staging<'a> {
     types: &'a EventTypes,
     /// The versions that the batch expects of its streams.
     versions: &'a Versions,
-    mark: ImportMark,
+    mark: EventImportMark,
     streams: BTreeMap<StreamName, StreamHead>,
     people: BatchPeople,
 }
@@ -79,7 +79,7 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         )));
     }
 
-    let import_key = StreamName::new("catga.agenda", &("event-import", &name));
+    let progress_key = StreamName::new("catga.agenda", &("event-import", &name));
     let journal = node.current_journal().await?;
     let shard = inner.applications.shard.as_ref();
     let wants_versions = shard.is_some_and(|own| own.others().next().is_some());
@@ -89,7 +89,7 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         bytes_max: node.limits.command_bytes,
         wants_versions,
     };
-    let stored = read::<Prefix>(journal, &import_key).await?;
+    let stored = read::<Prefix>(journal, &progress_key).await?;
     let (stored_at, recorded) = stored.unwrap_or_default();
     if (lines.is_empty() && versions.is_empty()) || recorded != after {
         // The batch only asks for the progress, or does not continue the import, for example because it is a repeat.
@@ -101,16 +101,16 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
         commands,
         types: &PortableEvents::of(inner)?.types,
         versions: &versions,
-        mark: ImportMark::new(&name, recorded, appends),
+        mark: EventImportMark::new(&name, recorded, appends),
         streams: BTreeMap::default(),
         people: BatchPeople::default(),
     };
-    let refusal = match staging.stage_all(&lines, &import_key).await {
+    let refusal = match staging.stage_all(&lines, &progress_key).await {
         Ok(staged) if staged.is_empty() => return Ok(receipt(stored_at, recorded)),
         Ok(mut staged) => {
             // Require that the progress record is still as it was read above. Only the first effect needs this
             // condition, since each later effect commits only if its predecessor has.
-            staged[0].writes.require(import_key.clone(), stored.map(|(offset, _)| offset));
+            staged[0].writes.require(progress_key.clone(), stored.map(|(offset, _)| offset));
             commit(commands, staged).await?;
             Fault::new(FaultCode::Contention, "commands keep changing its stream")
         }
@@ -119,7 +119,7 @@ pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, F
 
     // The record shows how many effects have committed, perhaps of an earlier copy of this batch. If it is unchanged,
     // even the first line was refused or has conflicted.
-    match read::<Prefix>(journal, &import_key).await? {
+    match read::<Prefix>(journal, &progress_key).await? {
         Some((offset, recorded)) if Some((offset, recorded)) != stored => {
             Ok(receipt(offset, recorded))
         }
@@ -150,11 +150,11 @@ async fn commit(commands: &Commands, mut staged: Vec<StagedLine>) -> Result<(), 
 }
 
 impl Staging<'_> {
-    /// Stages `lines` up to the first bad one. Each effect also writes the progress record `import_key`.
+    /// Stages `lines` up to the first bad one. Each effect also writes the progress record `progress_key`.
     async fn stage_all(
         mut self,
         lines: &[(Prefix, Line)],
-        import_key: &StreamName,
+        progress_key: &StreamName,
     ) -> Result<Vec<StagedLine>, Fault> {
         own_streams::check_all(&*self.commands.node.journal, self.versions).await?;
 
@@ -162,7 +162,7 @@ impl Staging<'_> {
         for (prefix, line) in lines.iter().take(LINES_MAX) {
             match self.stage(line).await {
                 Ok(mut staged_line) => {
-                    staged_line.writes.put(import_key.clone(), encode(prefix));
+                    staged_line.writes.put(progress_key.clone(), encode(prefix));
                     staged.push(staged_line);
                 }
                 Err(fault) if staged.is_empty() => return Err(fault),

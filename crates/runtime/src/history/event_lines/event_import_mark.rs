@@ -15,7 +15,7 @@ const TAG_KEY: &str = "catga.import";
 const PAGE: usize = 256;
 
 /// Tells the events of one import from those of others.
-pub(super) struct ImportMark {
+pub(super) struct EventImportMark {
     pub(super) tag: Tag,
     /// True if the import has recorded a line.
     has_begun: bool,
@@ -23,7 +23,7 @@ pub(super) struct ImportMark {
     appends: bool,
 }
 
-impl ImportMark {
+impl EventImportMark {
     pub(super) fn new(name: &str, recorded: Prefix, appends: bool) -> Self {
         Self { tag: Tag::new(TAG_KEY, name), has_begun: recorded.events > 0, appends }
     }
@@ -56,7 +56,7 @@ impl ImportMark {
         if event.tags.contains(&self.tag) {
             return Ok(());
         }
-        let other = match event.tags.iter().find_map(import_name) {
+        let other = match event.tags.iter().find_map(event_import_name) {
             Some(name) => format!("the import `{name}`"),
             // Some stored imports have tagged no event, so this one may have recorded it.
             None if self.has_begun => return Ok(()),
@@ -72,7 +72,7 @@ impl ImportMark {
 }
 
 /// The import that `tag` names, if any.
-fn import_name(tag: &Tag) -> Option<String> {
+fn event_import_name(tag: &Tag) -> Option<String> {
     // A tag is escaped like the name of a stream.
     let parts = StreamName::from_stored(tag.as_str());
     (parts.category() == TAG_KEY).then(|| parts.key().into_owned())
