@@ -4,7 +4,7 @@
 //! - [`event_lines`]: exports events as JSON lines, and imports such lines, for example from another system.
 //! - [`search`]: finds the first event that matters to a view or a subscriber, such as one that it has not read yet.
 //!
-//! Of these, only an import writes to the journal. This file itself defines which read errors are temporary.
+//! Of these, only an event import writes to the journal. This file itself defines which read errors are temporary.
 //! `docs/reference/history-rules.md` has the rules that programs can rely on.
 
 pub(crate) mod event_lines;

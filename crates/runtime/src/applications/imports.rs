@@ -2,7 +2,7 @@
 //!
 //! For example, `orders` imports the command `Charge` from `payments`. `node.send(Charge { .. })` in `orders` then
 //! becomes a request to `payments`. [`calls`](crate::calls) makes the actual requests, including those for sends and
-//! saga steps. Imported events are fetched by [`copies`](super::copies).
+//! saga steps. Events are fetched by [`copies`](super::copies).
 //!
 //! # Modules
 //!

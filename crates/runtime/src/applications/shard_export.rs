@@ -124,7 +124,8 @@ impl ShardExport {
     /// Lists what the shards will lack after each has imported its lines. The kinds that
     /// [block the move](LeftBehind::blocks_move) come first.
     ///
-    /// This first reads and drops the pages that [`next`](Self::next) has not returned. So it also rehearses a move.
+    /// This first reads and drops the pages that [`next`](Self::next) has not returned. So it is also a dry run of a
+    /// move.
     ///
     /// A count [stops](LeftBehind::is_partial) at 100,000 records or events, and idempotency keys are counted in the
     /// newest 10,000 transactions.

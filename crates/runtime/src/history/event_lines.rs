@@ -3,7 +3,7 @@
 //! An [`EventImport`] parses lines in the process that has the input, and submits them in batches to any node. The
 //! leader checks each line against the event types of the program. It records one effect for each line, since an effect
 //! has only one time and one tenant. Each effect also updates the import's progress record in the journal, which says
-//! how many lines are done. So an interrupted import can be repeated, and then continues after those lines.
+//! how many lines are done. So an interrupted event import can be repeated, and then continues after those lines.
 //!
 //! The format:
 //! - [`line`](mod@line): the fields of one line.
@@ -22,6 +22,7 @@
 //! [`export`] writes the history as such lines, and [`left_behind`] names what those lines lack.
 
 mod batch;
+mod event_import_mark;
 mod event_types;
 mod export;
 #[cfg(test)]
@@ -29,7 +30,6 @@ mod fuzz;
 mod import;
 pub(crate) mod left_behind;
 mod line;
-mod event_import_mark;
 mod own_streams;
 mod personal;
 mod recording;
@@ -88,7 +88,7 @@ impl PortableEvents {
     }
 }
 
-/// A node, or a connection to one, that takes the batches of an import.
+/// A node, or a connection to one, that takes the batches of an event import.
 pub trait ImportTarget: Send {
     /// Has the leader record an encoded batch, and returns the encoded receipt.
     fn submit(&mut self, batch: Bytes) -> BoxFuture<'_, Result<Bytes, Fault>>;
@@ -111,7 +111,7 @@ pub(crate) fn answer(node: &NodeInner, batch: Bytes) -> BoxFuture<'_, Result<Byt
     }
 }
 
-/// The fault for an import or an export on a `node` whose program has declared no portable events.
+/// The fault for an event import or an export on a `node` whose program has declared no portable events.
 fn no_portable_events(node: &str) -> Fault {
     Fault::invalid(format!(
         "{node} has no portable events; call `.portable_events::<YourAggregate>()` on the builder of each node"

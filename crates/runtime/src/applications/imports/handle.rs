@@ -1,6 +1,6 @@
 //! Defines [`ImportHandle`], the API for one import of a running node.
 //!
-//! A program uses it to decrypt the personal data in imported events. Operators use it after a restore of the imported
+//! A program uses it to decrypt the personal data in copied events. Operators use it after a restore of the imported
 //! application, and to move a module into an application of its own.
 
 use std::fmt;

@@ -232,7 +232,7 @@ impl ImportOptions {
             invalid(why);
         }
 
-        // `ended` needs imported events. `from_now` needs either events or erasures.
+        // `ended` needs events to copy. `from_now` needs either events or erasures.
         if events.0.is_empty() && (forget_after.is_some() || (begins_now && !is_copied)) {
             invalid("`from_now` and `ended` apply to its events, and it has none".to_owned());
         }

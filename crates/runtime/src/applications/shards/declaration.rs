@@ -139,7 +139,7 @@ impl Shards {
     }
 
     /// Declares that `M` is never routed: a shard handles it itself. `M` may be a command or a query outside the
-    /// contract, which then runs on the shard that sends it. It may also be an imported event with a subscriber, which
+    /// contract, which then runs on the shard that sends it. It may also be a copied event with a subscriber, which
     /// then runs on every shard.
     ///
     /// A server does not start with a route for such a command, since a retry at another shard would run it again.

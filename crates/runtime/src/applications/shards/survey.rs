@@ -27,7 +27,7 @@ impl<'a> ShardSurvey<'a> {
 
     /// Adds the events of one effect.
     pub fn add(&mut self, events: &[RecordedEvent]) {
-        // Each shard has its own copies of imported events, which need no declaration.
+        // Each shard has its own copies of other applications' events, which need no declaration.
         if events.iter().any(|event| event.meta.stream.category() == CURSOR_CATEGORY) {
             return;
         }

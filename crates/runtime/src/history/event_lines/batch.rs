@@ -31,7 +31,7 @@ const RECORD: Question =
 
 /// Identifies the first events of an input, by their number and their hash.
 ///
-/// Each import has a progress record in the journal, which holds the prefix that is recorded so far.
+/// Each event import has a progress record in the journal, which holds the prefix that is recorded so far.
 #[derive(Clone, Copy, PartialEq, prost::Message, Serialize, Deserialize)]
 pub(super) struct Prefix {
     /// The number of events.
@@ -55,12 +55,12 @@ pub(super) struct Batch {
     /// The leader refuses the batch, also one without lines, if one of these streams has another version.
     #[serde(default, skip_serializing_if = "Versions::is_empty")]
     pub(super) versions: Versions,
-    /// True if the lines may follow the events of another import.
+    /// True if the lines may follow the events of another event import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) appends: bool,
 }
 
-/// Says how far an import has come after a batch.
+/// Says how far an event import has come after a batch.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Receipt {
     /// The events that the import has recorded. They may include all lines of the batch, its first lines, or none.

@@ -1,4 +1,4 @@
-//! Keeps an import from appending to a stream that another import has written to.
+//! Keeps an event import from appending to a stream that another import has written to.
 //!
 //! The journal keeps the progress of an import under its name, so the same file under another name would record each
 //! line again. To notice that, each imported event has a tag with the name of its import.
@@ -14,7 +14,7 @@ const TAG_KEY: &str = "catga.import";
 /// How many events of a stream are read at once.
 const PAGE: usize = 256;
 
-/// Tells the events of one import from those of others.
+/// Tells the events of one event import from those of others.
 pub(super) struct EventImportMark {
     pub(super) tag: Tag,
     /// True if the import has recorded a line.
@@ -28,7 +28,8 @@ impl EventImportMark {
         Self { tag: Tag::new(TAG_KEY, name), has_begun: recorded.events > 0, appends }
     }
 
-    /// Fails if the newest imported event of a stream is from another import. `last` is the last event of that stream.
+    /// Fails if the newest imported event of a stream is from another event import. `last` is the last event of that
+    /// stream.
     pub(super) async fn check(
         &self,
         journal: &dyn Journal,

@@ -1,8 +1,8 @@
 //! The event types that a program has declared as *portable* (they can be imported and exported), and the conversions
 //! between their JSON and their recorded payloads.
 //!
-//! Each conversion goes through the event's Rust type. So an import checks the data of a line as strictly as serde can,
-//! and both an import and an export upcast an event from a past schema.
+//! Each conversion goes through the event's Rust type. So an event import checks the data of a line as strictly as
+//! serde can, and both an import and an export upcast an event from a past schema.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;

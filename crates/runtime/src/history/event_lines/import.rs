@@ -1,5 +1,5 @@
-//! [`EventImport`]: reads the input of an import, skips the lines that are already recorded, and submits the other
-//! lines in batches.
+//! [`EventImport`]: reads the input of an event import, skips the lines that are already recorded, and submits the
+//! other lines in batches.
 //!
 //! This runs in the process that has the input, which may be a node or the command line. For example, if a run has
 //! stopped after 5,000 events, the next run under the same name hashes the first 5,000 events of its input. If the hash
@@ -27,7 +27,7 @@ use crate::base::race::yield_now;
 /// `Prefix`: the number and the hash of the input's events up to that line.
 const LINE_OVERHEAD: usize = 100;
 
-/// An import of JSON lines, from [`Node::import_events`](crate::Node::import_events).
+/// An event import of JSON lines, from [`Node::import_events`](crate::Node::import_events).
 #[must_use = "nothing is imported before `read` or `stream`"]
 pub struct EventImport<'a> {
     target: Box<dyn ImportTarget>,
@@ -76,8 +76,8 @@ impl EventImport<'_> {
         Self { zone: Some(zone.trim().to_owned()), ..self }
     }
 
-    /// Appends also to streams that another import has written to. By default such a line is refused, since the same
-    /// input under another name would be recorded twice.
+    /// Appends also to streams that another event import has written to. By default such a line is refused, since the
+    /// same input under another name would be recorded twice.
     pub fn append(mut self) -> Self {
         self.batch.appends = true;
         self
@@ -105,8 +105,8 @@ impl EventImport<'_> {
     /// # Errors
     /// At the first line that cannot be imported. The fault has the number of that line, and the lines before it stay
     /// recorded. The fault is `payload-mismatch` if the input does not begin with the events already imported under
-    /// this name, if [another import](Self::append) has written to the stream of a line, or if an export would append
-    /// to a stream of a shard that has events from elsewhere.
+    /// this name, if [another event import](Self::append) has written to the stream of a line, or if an export would
+    /// append to a stream of a shard that has events from elsewhere.
     ///
     /// # Cancel safety
     /// If the future is dropped, the lines up to some point stay recorded. Repeat the import to continue.

@@ -1,4 +1,5 @@
-//! The format of one line of an import or an export, and the hash by which a repeated import recognizes its input.
+//! The format of one line of an event import or an export, and the hash by which a repeated import recognizes its
+//! input.
 //!
 //! A line is one JSON object, whose fields `docs/reference/history-rules.md` describes. For example:
 //! `{"name": "account.opened", "at": "2021-03-07T10:00:00Z", "data": {"id": "ann"}}`.
@@ -21,7 +22,7 @@ pub(super) struct Line {
     /// The version of the schema in which `data` is written. `None` means the current one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schema: Option<u32>,
-    /// The stream that the event must belong to. An import derives the stream from `data`, and compares the two.
+    /// The stream that the event must belong to. An event import derives the stream from `data`, and compares the two.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) stream: Option<String>,
     /// The original time of the event, as a text or a number. [`parse`](Self::parse) converts it to RFC 3339.

@@ -1,8 +1,9 @@
 //! Keeps the import of an export from appending to a stream of a shard that has events from elsewhere.
 //!
 //! Suppose that a singleton of a new shard has booked the lines of a feed again. The import would add the same
-//! bookings to those streams. So the importer counts the lines of each stream, and each batch says how many events its
-//! streams must have. The leader stores nothing for this, and a repeated import counts the skipped lines too.
+//! bookings to those streams. So the submitting process counts the lines of each stream, and each batch says how many
+//! events its streams must have. The leader stores nothing for this, and a repeated event import counts the skipped
+//! lines too.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The leader's part of an import: checks each line of a batch, and commits one effect for each line.
+//! The leader's part of an event import: checks each line of a batch, and commits one effect for each line.
 //!
 //! No handler runs. A line only has to decode as a *portable* event type (one that the program has declared for imports
 //! and exports), and to fit into its stream: for example, an event that creates an aggregate cannot follow other
@@ -15,9 +15,9 @@ use catga_vocabulary::{
 
 use super::PortableEvents;
 use super::batch::{Batch, LINES_MAX, Prefix, Receipt, decode};
+use super::event_import_mark::EventImportMark;
 use super::event_types::{EventType, EventTypes};
 use super::line::{Line, LineBoundary};
-use super::event_import_mark::EventImportMark;
 use super::own_streams::{self, Versions};
 use super::personal::BatchPeople;
 use crate::base::context::last_event;
@@ -28,7 +28,7 @@ use crate::command::stored::{encode, read};
 use crate::command::streams::boundaries::add_boundary;
 use crate::node::NodeInner;
 
-/// The maximum length of the name of an import.
+/// The maximum length of the name of an event import.
 const NAME_BYTES_MAX: usize = 200;
 
 /// Turns the lines of one batch into effects.
@@ -67,8 +67,9 @@ struct StagedLine {
 /// Records as many lines from the beginning of the encoded `batch` as it can. The receipt says how far that is.
 ///
 /// # Errors
-/// If no line could be recorded. A bad line further on only ends the batch. The importer then submits that line first
-/// in its next batch, and gets the fault there. So a fault about a line is always about the batch's first line.
+/// If no line could be recorded. A bad line further on only ends the batch. The submitting process then submits that
+/// line first in its next batch, and gets the fault there. So a fault about a line is always about the batch's first
+/// line.
 pub(super) async fn record(inner: &NodeInner, batch: &[u8]) -> Result<Receipt, Fault> {
     let Batch { name, after, lines, versions, appends } = decode(batch)?;
     let commands = &*inner.commands;
@@ -176,7 +177,7 @@ impl Staging<'_> {
     /// Checks `line`, and builds the parts of its effect.
     async fn stage(&mut self, line: &Line) -> Result<StagedLine, Fault> {
         let Commands { node, gate, releases, .. } = self.commands;
-        // No default zone is needed, since the importer has converted the time to RFC 3339.
+        // No default zone is needed, since the submitting process has converted the time to RFC 3339.
         let at = line.time(None).map_err(Fault::invalid)?;
 
         let mut writes = Writes::default();
@@ -253,8 +254,8 @@ impl Staging<'_> {
         Ok(())
     }
 
-    /// Returns the state of `stream` before `line`. Fails if the stream has ended, if another import has written to
-    /// it, or if the tenant of the line may not use it.
+    /// Returns the state of `stream` before `line`. Fails if the stream has ended, if another event import has written
+    /// to it, or if the tenant of the line may not use it.
     async fn writable_head(&self, stream: &StreamName, line: &Line) -> Result<StreamHead, Fault> {
         let head = match self.streams.get(stream) {
             Some(head) => head.clone(),

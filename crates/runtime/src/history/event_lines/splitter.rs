@@ -1,5 +1,5 @@
-//! Splits the input of an import into lines, which end in LF, CRLF or CR. The input arrives in chunks of bytes, and a
-//! chunk may end anywhere, even between CR and LF.
+//! Splits the input of an event import into lines, which end in LF, CRLF or CR. The input arrives in chunks of bytes,
+//! and a chunk may end anywhere, even between CR and LF.
 
 use bytes::{Buf, Bytes};
 use futures_util::StreamExt;

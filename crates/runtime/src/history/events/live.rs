@@ -26,7 +26,7 @@ const CHECKED_MAX: u64 = 16_384;
 
 /// Yields the recorded events, and then new events. Returned by [`Events::live`].
 ///
-/// It implements `Stream` of the futures crates. It also has its own [`next`](Self::next), which needs no import.
+/// It implements `Stream` of the futures crates. It also has its own [`next`](Self::next), which needs no `use`.
 ///
 /// # Example
 /// ```

@@ -207,7 +207,7 @@ impl BackupTimer {
 
         match (&newest.own, &newest.foreign) {
             (Some(own), _) => self.note_own_backup(own),
-            // The backups of a rehearsal would hide those of production.
+            // The backups of a test restore would hide those of production.
             (None, Some(foreign)) if may_be_copy(&commands).await.unwrap_or(true) => {
                 return Err(format!(
                     "its newest backup, {} of {}, is of another journal. If this one replaces that journal, run \

@@ -100,7 +100,7 @@ fn apply_rule(assembly: &mut Assembly, own: &OwnShard) {
 
     for event in wiring.inventory.events.values().filter(|event| !event.is_ephemeral) {
         let Some(category) = event.category else { continue };
-        // The streams of an imported event belong to its application, and each shard has copies of them.
+        // The streams of a copied event belong to its application, and each shard has copies of them.
         if assembly.copied.source_of(StreamName::new(category, "").category()).is_none() {
             admissions.push(rule.admit_category(category));
         }
@@ -253,7 +253,7 @@ fn callee_of_job(
 /// `local`.
 ///
 /// There are two kinds of such work. A message outside the contract runs on whichever shard it reaches. And a
-/// subscriber or an outbox of an imported event runs on every shard, since each shard has a copy of the event.
+/// subscriber or an outbox of a copied event runs on every shard, since each shard has a copy of the event.
 fn check_local_work_is_declared(
     assembly: &mut Assembly,
     shards: &Shards,
