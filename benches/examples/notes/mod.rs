@@ -5,8 +5,9 @@
 
 use anyhow::{Context as _, Result};
 use catga::__private::inventory;
+use catga::aggregates::StreamName;
 use catga::prelude::*;
-use catga::{Message, MessagePack, StreamEvent, StreamName};
+use catga::{Message, MessagePack, StreamEvent};
 
 /// So many events are recorded, however many types there are.
 const EVENTS: usize = 1_000;

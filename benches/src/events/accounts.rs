@@ -1,7 +1,8 @@
 use std::path::Path;
 
+use catga::DataDir;
+use catga::errors::StartError;
 use catga::prelude::*;
-use catga::{DataDir, StartError};
 
 /// Deposits cents in an account, and returns the balance.
 #[derive(Clone, Debug, Command, Serialize, Deserialize)]

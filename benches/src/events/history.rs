@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use catga::StartError;
+use catga::errors::StartError;
 use catga::history::Events;
 use catga::prelude::*;
 use harness::{Figures, Goal, Options};

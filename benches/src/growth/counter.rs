@@ -1,11 +1,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::DataDir;
+use catga::aggregates::StreamName;
 use catga::backend::journal::Journal;
 use catga::backend::{Backend, Parts};
+use catga::errors::StartError;
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{DataDir, NodeName, StartError, StreamName};
+use catga::status::NodeName;
 use parking_lot::Mutex;
 
 /// Size of an event's note.

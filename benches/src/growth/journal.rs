@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use catga::Node;
+use catga::aggregates::StreamName;
 use catga::backend::journal::{Filter, Journal};
-use catga::{Node, Offset, StreamName};
+use catga::history::Offset;
 use harness::{
     Figures, Goal, Latency, Options, Report, Row, SharedLatency, folder, process_count, resident_mb,
 };

@@ -112,7 +112,8 @@ impl CreateOrder {
 
 #[cfg(test)]
 mod tests {
-    use catga::{Format, MessagePack};
+    use catga::MessagePack;
+    use catga::formats::Format;
 
     use super::*;
 

@@ -1,9 +1,10 @@
 use std::path::Path;
 
 use catga::backend::Backend;
+use catga::errors::StartError;
 use catga::prelude::*;
 use catga::status::Survives;
-use catga::{Builder, Layer, StartError};
+use catga::{Builder, Layer};
 
 use super::book::OrderBook;
 use super::layers::{Counted, NoOp};

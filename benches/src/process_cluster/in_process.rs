@@ -3,7 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use catga::{Command, Failure, Node, Outcome, ReadLevel};
+use catga::errors::Outcome;
+use catga::read_models::ReadLevel;
+use catga::{Command, Failure, Node};
 use harness::{Figures, Recorder, SharedLatency};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;

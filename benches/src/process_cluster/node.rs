@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use catga::http::post;
-use catga::{Catga, Cluster, Environment, InCluster, Limits, Node, OnDisk, ReadLevel};
+use catga::read_models::ReadLevel;
+use catga::{Catga, Cluster, Environment, InCluster, Limits, Node, OnDisk};
 use catga_cli::certificates;
 use serde::Serialize;
 use tokio::runtime::Builder;

@@ -4,7 +4,8 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow};
-use catga::{Context, Saga, StreamName, Timestamp};
+use catga::aggregates::StreamName;
+use catga::{Context, Saga, Timestamp};
 use catga_vocabulary::saga::{CATEGORY, Driver, SagaInfo, StepResult};
 use harness::{Figures, Measurement, Options, Row, take_turns};
 

@@ -2,8 +2,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
-use catga::tables::{TableBackend, TablePlace, TableStore};
-use catga::{Offset, Rows, ToSqlValue, rows};
+use catga::history::Offset;
+use catga::tables::{TableBackend, TablePlace, TableStore, ToSqlValue};
+use catga::{Rows, rows};
 use catga_postgres::Postgres;
 use catga_sqlite::Sqlite;
 use catga_vocabulary::{Cancelled, TableQuery};

@@ -1,7 +1,7 @@
 //! Lets new nodes join a cluster with TLS by one-time join tokens.
 //!
 //! A token is valid for one node name, one key and a limited time, by default an hour. With it, a new node
-//! gets its [certificate](crate::Tls) over the application's HTTP port. The node generates its private key
+//! gets its [certificate](crate::backend::Tls) over the application's HTTP port. The node generates its private key
 //! itself.
 //!
 //! 1. An operator creates a [`JoinToken`] and registers its public key with the cluster
@@ -19,7 +19,8 @@
 //! ```no_run
 //! use catga::enrolment::Enrolment;
 //! use catga::prelude::*;
-//! use catga::{Cluster, Routes, Tls};
+//! use catga::backend::Tls;
+//! use catga::{Cluster, Routes};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> catga::Result<()> {

@@ -1,11 +1,13 @@
-//! The formats of payloads. A value goes in and bytes come out, or the reverse.
+//! The formats of payloads. [`MessagePack`] is the default, and the feature `json` adds `Json`. For another one, implement
+//! [`Format`] and name it in the option `format` of a message.
 
 #[cfg(test)]
 mod fuzz;
 
 use std::io::{Read, Write};
 
-use catga_vocabulary::{DecodeError, Decryption, EncodeError, Format, StreamFormat};
+pub use catga_vocabulary::{DecodeError, EncodeError, Format, Wire};
+use catga_vocabulary::{Decryption, StreamFormat};
 use rmp_serde::decode::{Error, ReadRefReader};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

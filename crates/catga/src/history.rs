@@ -7,3 +7,4 @@ pub use catga_runtime::{
 };
 #[doc(hidden)]
 pub use catga_runtime::{ExportRange, ExportSource, ExportedPage, ImportTarget};
+pub use catga_vocabulary::{Offset, ParsePositionError, Position, RecordedEvent};

@@ -1,5 +1,7 @@
-//! A framework for commands, queries, events and projections. The same program runs as a single process, as an
-//! embedded Raft cluster, or on NATS, PostgreSQL, Redis or MongoDB.
+//! A framework for commands, queries and events, with [read models](read_models), background [jobs] and [sagas]. A
+//! command with an idempotency key commits exactly once, together with its events and jobs, across retries and crashes.
+//!
+//! The same program runs as a single process, as an embedded Raft cluster, or on NATS, PostgreSQL, Redis or MongoDB.
 //!
 //! ```
 //! use catga::prelude::*;
@@ -59,19 +61,20 @@
 //!
 //! | to | see |
 //! |---|---|
-//! | read one aggregate, or list many by an index | [`States`] |
-//! | keep a read model in memory, or in SQL | [`macro@projection`] and [`View`]; [`macro@table`] and [`Table`] |
-//! | react to events | the subscribers of a [`macro@service`], and [`Delivery`] |
-//! | run a background job, now or later | [`Tx::send`] |
-//! | run a job by cron | [`Schedule`] |
-//! | run a workflow of several steps, and compensate them | [`Saga`] |
-//! | retry work, and react to its last failure | [`resilience::Retry`], [`failures`] |
-//! | call another system through a circuit breaker or a rate limit | the resilience policy [`Outside`] |
-//! | hold a lock, or run a task on one node | [`Lease`], [`Builder::singleton`] |
-//! | give a value only one owner | [`Unique`] |
-//! | add middleware, or divide a large program | [`Layer`], [`Module`] |
+//! | decide by the state of a stream | [`aggregates`] |
+//! | list aggregates by an index, or keep a read model in memory or in SQL | [`read_models`] |
+//! | react to events | [`subscribers`] |
+//! | run a background job now, later or by cron | [`jobs`] |
+//! | run a workflow of several steps, and compensate them | [`sagas`] |
+//! | retry work, or call another system through a circuit breaker or a rate limit | [`resilience`] |
+//! | react to work that was given up | [`failures`] |
+//! | send a command with options, and handle its fault | [`messages`], [`errors`] |
+//! | hold a lock, or run a task on one node | [`leases`] |
+//! | give a value only one owner | [`unique`] |
+//! | add middleware, or divide a large program | [`layers`], [`Module`] |
 //! | read past events and states | [`history`] |
-//! | encrypt personal data, so that it can be erased | [`Personal`], [`BlindIndex`] |
+//! | encrypt personal data, so that it can be erased | [`personal`] |
+//! | store messages in another format | [`formats`] |
 //! | use an outbox or an inbox with Kafka, RabbitMQ or NATS | [`bridges`] |
 //! | call other applications, or divide one into shards | [`applications`] |
 #![cfg_attr(
@@ -100,7 +103,7 @@
 //! | write a backend, or replace the clocks and files | [`backend`], [`tables`], [`host`] |
 //!
 //! The [`prelude`] has the items that most programs need. [`plumbing`] has those that the macros implement, and that a
-//! program rarely writes.
+//! program rarely writes. The root also re-exports the most used items of the other modules.
 //!
 //! Three other crates belong to Catga. `catga-testkit` tests handlers, sagas and clusters in virtual time. `catga-fleet`
 //! starts the nodes of a program with one command. `catga-cli` has `catga new` and the commands for operators.
@@ -131,7 +134,7 @@
 //! | `s3` | backups in a bucket: `s3://BUCKET/PREFIX` in place of their directory, and `S3` | `cluster` |
 //! | `sqlite` | tables in SQLite | |
 //! | `kafka`, `rabbitmq` | outboxes and inboxes for these brokers; `kafka` needs make, a C++ compiler, pkg-config and the headers of OpenSSL to build | |
-//! | `personal` | `RootKeys`, for [`Personal`] data that can be erased | |
+//! | `personal` | `RootKeys`, for [`personal`] data that can be erased | |
 //! | `json` | `Json`, as the format of a message | |
 //! | `otlp` | the export of traces to an OpenTelemetry collector by HTTP, or into the program's SDK | `logging` |
 //! | `otlp-grpc` | that export by gRPC | `otlp` |
@@ -139,19 +142,15 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod catga;
-mod error;
-mod formats;
 mod password;
-mod personal;
 mod private;
 #[cfg(all(doctest, feature = "http", feature = "logging"))]
 mod readme;
-mod saga;
 #[cfg(feature = "http")]
 mod serve;
-mod unique;
 
 pub mod admin;
+pub mod aggregates;
 pub mod applications;
 pub mod backend;
 pub mod bridges;
@@ -159,94 +158,113 @@ pub mod bridges;
 pub mod config;
 #[cfg(feature = "enrolment")]
 pub mod enrolment;
+pub mod errors;
 pub mod failures;
+pub mod formats;
 pub mod history;
+pub mod jobs;
+pub mod layers;
+pub mod leases;
 #[cfg(feature = "logging")]
 pub mod logging;
+pub mod messages;
+pub mod personal;
 pub mod plumbing;
 pub mod prelude;
+pub mod read_models;
 pub mod resilience;
+pub mod sagas;
 pub mod status;
+pub mod subscribers;
 pub mod tables;
 #[cfg(feature = "logging")]
 pub mod telemetry;
 pub mod text;
 #[cfg(feature = "cluster")]
 pub mod tools;
+pub mod unique;
 
 #[doc(hidden)]
 pub mod __private;
 
-pub use crate::admin::{Backup, Backups};
-#[cfg(feature = "cluster")]
-pub use crate::backend::cluster::{Cluster, InCluster};
-#[cfg(feature = "cluster")]
-pub use crate::backend::data_dir::{DataDir, OnDisk};
-#[cfg(feature = "nats")]
-pub use crate::backend::tape::{JournalStore, Nats};
-#[cfg(feature = "servers")]
-pub use crate::backend::tape::{OnServers, Servers};
 pub use crate::catga::Catga;
-#[cfg(feature = "config")]
-pub use crate::config::{Config, WithConfig};
-pub use crate::error::{Error, Result};
-#[cfg(feature = "json")]
-pub use crate::formats::Json;
-pub use crate::formats::MessagePack;
-pub use crate::history::At;
+#[doc(inline)]
+pub use crate::errors::{Error, Result};
 pub use crate::password::Password;
-pub use crate::personal::{PersonErased, PersonStream, Personal};
-#[cfg(feature = "personal")]
-pub use crate::personal::{RootKeys, RootKeysError};
 pub use crate::private::Private;
-pub use crate::saga::Saga;
 #[cfg(feature = "http")]
 pub use crate::serve::serve;
-pub use crate::unique::{OwnerChanged, Unique, UniqueValue};
 #[cfg(feature = "http")]
 pub use axum;
+pub use catga_derive::{
+    Command, DomainError, Event, Id, Past, Query, aggregate, contract, service,
+};
+#[doc(inline)]
+pub use catga_host as host;
 #[cfg(feature = "http")]
 #[doc(inline)]
 pub use catga_http::{self as http, Routes};
-#[cfg(feature = "mongodb")]
-pub use catga_mongodb::{Mongo, mongodb};
-#[cfg(feature = "postgres")]
-pub use catga_postgres::Postgres;
-#[cfg(feature = "tls")]
-pub use catga_raft::{Tls, certificate_name};
-#[cfg(feature = "redis")]
-pub use catga_redis_adapter::Redis;
-#[cfg(feature = "s3")]
-pub use catga_s3::S3;
+pub use catga_runtime::{Builder, Client, Limits, Module, Node, NodeHandle, Wiring};
+pub use catga_vocabulary::{
+    Answer, Command, DomainError, Event, EventMeta, Failure, Fault, FieldFaults, Message, NoError,
+    Past, Query, Tag, Timestamp, Tx,
+};
 /// The macros of utoipa expand to paths that begin with `utoipa`: `use catga::utoipa::{self, ToSchema};`.
 #[cfg(feature = "http")]
 pub use utoipa;
 pub use uuid::Uuid;
 
-pub use catga_derive::{
-    Command, DomainError, Event, Id, IndexKey, Past, Query, aggregate, contract, projection,
-    service, table,
+// Programs use these by their short paths too. Rustdoc shows each on the page of its module.
+#[doc(no_inline)]
+pub use crate::{
+    admin::{Backup, Backups},
+    aggregates::{FoldError, Loaded, Stream, StreamEvent},
+    errors::FaultCode,
+    formats::MessagePack,
+    history::{At, Position, RecordedEvent},
+    host::{Environment, VariableError},
+    jobs::{Calendar, Missed, Progress, Schedule, SendState},
+    layers::{Call, Layer, Settled},
+    leases::{Lease, SingletonResult},
+    messages::{CallOptions, Context, TraceContext},
+    personal::{BlindIndex, PersonErased, Personal},
+    read_models::{
+        AnyOf, IndexKey, Page, Paged, Rows, States, Table, TableProjection, TwoWayPaged, View,
+        Words, projection, read_locally, rows, table,
+    },
+    resilience::{Outside, OutsideError},
+    sagas::Saga,
+    subscribers::Delivery,
+    unique::{Unique, UniqueValue},
 };
+
+#[cfg(feature = "nats")]
+#[doc(no_inline)]
+pub use crate::backend::Nats;
+#[cfg(feature = "postgres")]
+#[doc(no_inline)]
+pub use crate::backend::Postgres;
+#[cfg(feature = "redis")]
+#[doc(no_inline)]
+pub use crate::backend::Redis;
+#[cfg(feature = "s3")]
+#[doc(no_inline)]
+pub use crate::backend::S3;
 #[cfg(feature = "cluster")]
-pub use catga_engine::ENGINE_VERSION;
-#[doc(inline)]
-pub use catga_host as host;
-pub use catga_host::{Environment, VariableError};
-pub use catga_runtime::{
-    Appended, Appending, Asking, BlindIndex, Builder, CallOptions, Client, Lease, LeaseRequest,
-    Limits, List, Module, Node, NodeHandle, Outside, OutsideError, Progress, ProgressReporter,
-    Schedule, SendState, Sending, SingletonResult, StartError, StartFault, States, Wiring,
-    read_locally,
-};
-pub use catga_vocabulary::saga::{NextAll, Step, Waits};
-pub use catga_vocabulary::{
-    Aggregate, Answer, AnyOf, Boundary, Calendar, Call, CipherError, Class, Command, Condition,
-    Context, Contract, DecodeError, Delivery, DomainError, EncodeError, Event, EventMeta, Failure,
-    Fault, FaultCode, FaultKind, FieldFault, FieldFaults, FoldError, Format, Grants, Handle, Index,
-    IndexKey, Layer, Loaded, Message, MessageId, Missed, NoError, NodeName, Offset, Opened,
-    Outcome, Page, Paged, ParsePositionError, Past, Person, PersonCipher, Position, Projection,
-    Query, ReadLevel, RecordedEvent, RejectionKind, Replied, Report, Request, Rows,
-    ScheduleOptions, SendOptions, Service, SessionId, Settled, SqlValue, Stream, StreamEvent,
-    StreamKey, StreamName, Subscriber, SubscriberError, Table, TableProjection, Tag, Timestamp,
-    ToSqlValue, TraceContext, TwoWayPaged, Tx, View, Wire, Words, rows,
-};
+#[doc(no_inline)]
+pub use crate::backend::{Cluster, DataDir, ENGINE_VERSION, InCluster, OnDisk};
+#[cfg(feature = "mongodb")]
+#[doc(no_inline)]
+pub use crate::backend::{Mongo, mongodb};
+#[cfg(feature = "servers")]
+#[doc(no_inline)]
+pub use crate::backend::{OnServers, Servers};
+#[cfg(feature = "config")]
+#[doc(no_inline)]
+pub use crate::config::{Config, WithConfig};
+#[cfg(feature = "json")]
+#[doc(no_inline)]
+pub use crate::formats::Json;
+#[cfg(feature = "personal")]
+#[doc(no_inline)]
+pub use crate::personal::RootKeys;

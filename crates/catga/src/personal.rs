@@ -1,34 +1,42 @@
-//! Personal data as programs use it: the encrypted value in the default format, the event of an erasure, and the root
-//! keys that encrypt the keys of people.
+//! Personal data, which is stored encrypted so that it can be erased.
+//!
+//! A [`Personal`] value is encrypted with the key of its [`Person`]. An erasure destroys that key, and records
+//! [`PersonErased`]. A [`BlindIndex`] finds a person by such a value. The feature `personal` adds the `RootKeys`, which
+//! encrypt the keys of people.
+//!
+//! ```
+//! use catga::Personal;
+//! use catga::prelude::*;
+//!
+//! #[derive(Event, Serialize, Deserialize)]
+//! #[event(name = "customer.moved", stream = Customer, key = customer)]
+//! struct Moved {
+//!     customer: u64,
+//!     address: Personal<String>,
+//! }
+//!
+//! #[derive(Clone, Default)]
+//! struct Customer;
+//!
+//! #[aggregate(name = "customer")]
+//! impl Customer {
+//!     fn moved(&mut self, _event: &Moved) {}
+//! }
+//! ```
+//!
+//! The guide is `docs/guide/personal-data.md`.
 
 #[cfg(feature = "personal")]
 mod root_keys;
+
+pub use catga_runtime::BlindIndex;
+pub use catga_vocabulary::{CipherError, Person, PersonCipher};
 
 #[cfg(feature = "personal")]
 pub use self::root_keys::{RootKeys, RootKeysError};
 use crate::MessagePack;
 
 /// Data about a person, encrypted until the person is erased.
-///
-/// ```
-/// use catga::Personal;
-/// use catga::prelude::*;
-///
-/// #[derive(Event, Serialize, Deserialize)]
-/// #[event(name = "customer.moved", stream = Customer, key = customer)]
-/// struct Moved {
-///     customer: u64,
-///     address: Personal<String>,
-/// }
-///
-/// #[derive(Clone, Default)]
-/// struct Customer;
-///
-/// #[aggregate(name = "customer")]
-/// impl Customer {
-///     fn moved(&mut self, _event: &Moved) {}
-/// }
-/// ```
 ///
 /// See [`Tx::person`](crate::Tx::person), [`People`](crate::admin::People) and, for what stays visible,
 /// [the generic type](catga_vocabulary::Personal).

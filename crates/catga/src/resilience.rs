@@ -1,3 +1,3 @@
-//! Retries, circuit breakers and rate limits for the calls of an [`Outside`](crate::Outside) system.
+//! Retries, circuit breakers and rate limits for the calls of another system. [`Outside`] has an example.
 
-pub use catga_runtime::{Breaker, Rate, Retry};
+pub use catga_runtime::{Breaker, Outside, OutsideError, Rate, Retry};

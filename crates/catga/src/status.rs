@@ -1,6 +1,6 @@
 //! What a [`Node`](crate::Node) reports about itself, its cluster and its work.
 
-pub use catga_journal::{Guarantees, Survives};
+pub use catga_journal::{EngineVersions, FillLevel, Guarantees, Survives};
 pub use catga_runtime::{
     Callee, DecodedSagaEvent, FailedAttempts, FoundSaga, FoundSagas, PlannedStep, SagaCount,
     SagaFilter, SagaGroup, SagaGroups, SagaName, SagaRepair, SagaScope, SagasSeen, SearchText,
@@ -11,4 +11,4 @@ pub use catga_runtime::{
     ProjectionStatus, Rehearsal, SagaState, SagaStatus, SagaSummary, ScheduleStatus, SendSchedule,
     SendStatus, StepState, StepStatus, SubscriberState, SubscriberStatus,
 };
-pub use catga_vocabulary::Quarantined;
+pub use catga_vocabulary::{NodeName, Quarantined};

@@ -6,6 +6,6 @@
 //! [`TableBackend`] and [`TableStore`], and pass the backend to [`Builder::tables`](crate::Builder::tables).
 
 pub use catga_vocabulary::{
-    Cancelled, RowSet, SqlParams, Statement, TableBackend, TableCopies, TableError, TableFuture,
-    TablePlace, TableQuery, TableStore,
+    Cancelled, RowSet, SqlParams, SqlValue, Statement, TableBackend, TableCopies, TableError,
+    TableFuture, TablePlace, TableQuery, TableStore, ToSqlValue,
 };

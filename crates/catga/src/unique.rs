@@ -1,4 +1,21 @@
-//! Values that have one owner at a time. Each value has a stream, whose last event names its owner.
+//! Values that have one owner at a time, declared as [`Unique`]. Each value has a stream, whose last event names its owner.
+//!
+//! ```
+//! # use catga::prelude::*;
+//! use catga::Unique;
+//!
+//! const EMAILS: Unique = Unique::new("user.email");
+//! let builder = Catga::builder().index(EMAILS);
+//!
+//! #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
+//! #[error("another user has this address")]
+//! struct Taken;
+//!
+//! async fn change(user: u64, former: &str, new: &str, tx: &mut Tx) -> Answer<(), Taken> {
+//!     EMAILS.release(tx, former, &user).await?;
+//!     EMAILS.claim(tx, new, &user, Taken).await
+//! }
+//! ```
 
 use std::sync::Arc;
 
@@ -10,23 +27,6 @@ use catga_vocabulary::{Answer, EventMeta, Failure, Fault, IndexName, StreamKey, 
 ///
 /// A claim is recorded in one effect with the other events of its transaction. Of two concurrent claims, the second
 /// conflicts, runs again and is rejected.
-///
-/// ```
-/// # use catga::prelude::*;
-/// use catga::Unique;
-///
-/// const EMAILS: Unique = Unique::new("user.email");
-/// let builder = Catga::builder().index(EMAILS);
-///
-/// #[derive(DomainError, Debug, thiserror::Error, Serialize, Deserialize)]
-/// #[error("another user has this address")]
-/// struct Taken;
-///
-/// async fn change(user: u64, former: &str, new: &str, tx: &mut Tx) -> Answer<(), Taken> {
-///     EMAILS.release(tx, former, &user).await?;
-///     EMAILS.claim(tx, new, &user, Taken).await
-/// }
-/// ```
 ///
 /// Values and owners are compared by their text, so normalize a value first. A tuple such as `&(tenant, email)` is
 /// unique within its tenant. All values must have the same number of parts, unless the index is

@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use catga::Tls;
+use catga::backend::Tls;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SanType, date_time_ymd,
@@ -82,7 +82,7 @@ pub fn make<N: AsRef<str>>(
     for node in nodes {
         let node = node.as_ref();
         let mut params = lasting(valid);
-        let name = catga::certificate_name(cluster, node);
+        let name = catga::backend::certificate_name(cluster, node);
         params.subject_alt_names = vec![SanType::URI(name.try_into()?)];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

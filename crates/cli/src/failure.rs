@@ -3,8 +3,7 @@
 use std::error::Error;
 use std::io::{self, Write};
 
-use catga::admin::BackupError;
-use catga::backend::journal::segment::SegmentError;
+use catga::admin::{BackupError, SegmentError};
 use catga::config::ConfigError;
 use catga::tools::RestoreError;
 use catga::{Fault, VariableError};

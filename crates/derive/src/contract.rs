@@ -52,7 +52,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         #(#attrs)*
         #[derive(Clone, Copy, Debug)]
         #visibility struct #name;
-        impl ::catga::Contract for #name {
+        impl ::catga::plumbing::Contract for #name {
             const NAME: &'static str = #text;
             fn messages(#list: &mut ::catga::plumbing::ContractList) {
                 #(list.push::<#offered>();)*
@@ -68,7 +68,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             #[doc(hidden)]
             pub const fn is_implemented_by<Service>()
             where
-                #(Service: ::catga::Handle<#offered>,)*
+                #(Service: ::catga::plumbing::Handle<#offered>,)*
             {
             }
         }
@@ -90,7 +90,7 @@ mod tests {
             /// What shops may do.
             #[derive(Clone, Copy, Debug)]
             pub struct OrdersApi;
-            impl ::catga::Contract for OrdersApi {
+            impl ::catga::plumbing::Contract for OrdersApi {
                 const NAME: &'static str = "OrdersApi";
                 fn messages(list: &mut ::catga::plumbing::ContractList) {
                     list.push::<CreateOrder>();
@@ -109,8 +109,8 @@ mod tests {
                 #[doc(hidden)]
                 pub const fn is_implemented_by<Service>()
                 where
-                    Service: ::catga::Handle<CreateOrder>,
-                    Service: ::catga::Handle<api::GetOrder>,
+                    Service: ::catga::plumbing::Handle<CreateOrder>,
+                    Service: ::catga::plumbing::Handle<api::GetOrder>,
                 {
                 }
             }

@@ -44,8 +44,8 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         quote!(#code)
     });
     let kind = |rejection: &Rejection| match &rejection.kind {
-        Some(kind) => quote!(#root::RejectionKind::#kind),
-        None => quote!(#root::RejectionKind::Conflict),
+        Some(kind) => quote!(#root::errors::RejectionKind::#kind),
+        None => quote!(#root::errors::RejectionKind::Conflict),
     };
     let listed = rejections.iter().map(|rejection| {
         let code = &rejection.code;
@@ -54,7 +54,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
     });
     let kinds = rejections.iter().any(|rejection| rejection.kind.is_some()).then(|| {
         let kinds = matched(&rejections, kind);
-        quote! { fn kind(&self) -> #root::RejectionKind { #kinds } }
+        quote! { fn kind(&self) -> #root::errors::RejectionKind { #kinds } }
     });
     let transient = rejections.iter().any(|rejection| rejection.is_transient).then(|| {
         let transient = matched(&rejections, |rejection| {
@@ -67,7 +67,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         #errors
         #[automatically_derived]
         impl #impl_generics #root::DomainError for #ident #type_generics #where_clause {
-            const REJECTIONS: ::core::option::Option<&'static [(&'static str, #root::RejectionKind)]> =
+            const REJECTIONS: ::core::option::Option<&'static [(&'static str, #root::errors::RejectionKind)]> =
                 ::core::option::Option::Some(&[#(#listed,)*]);
             fn code(&self) -> &'static str { #codes }
             #kinds
@@ -158,11 +158,11 @@ mod tests {
         let expected = quote! {
             #[automatically_derived]
             impl ::catga::DomainError for OrderError {
-                const REJECTIONS: ::core::option::Option<&'static [(&'static str, ::catga::RejectionKind)]> =
+                const REJECTIONS: ::core::option::Option<&'static [(&'static str, ::catga::errors::RejectionKind)]> =
                     ::core::option::Option::Some(&[
-                        ("order.not-found", ::catga::RejectionKind::NotFound),
-                        ("out-of-stock", ::catga::RejectionKind::Conflict),
-                        ("bank-away", ::catga::RejectionKind::Conflict),
+                        ("order.not-found", ::catga::errors::RejectionKind::NotFound),
+                        ("out-of-stock", ::catga::errors::RejectionKind::Conflict),
+                        ("bank-away", ::catga::errors::RejectionKind::Conflict),
                     ]);
                 fn code(&self) -> &'static str {
                     match self {
@@ -171,11 +171,11 @@ mod tests {
                         Self::BankAway { .. } => "bank-away",
                     }
                 }
-                fn kind(&self) -> ::catga::RejectionKind {
+                fn kind(&self) -> ::catga::errors::RejectionKind {
                     match self {
-                        Self::NotFound { .. } => ::catga::RejectionKind::NotFound,
-                        Self::OutOfStock { .. } => ::catga::RejectionKind::Conflict,
-                        Self::BankAway { .. } => ::catga::RejectionKind::Conflict,
+                        Self::NotFound { .. } => ::catga::errors::RejectionKind::NotFound,
+                        Self::OutOfStock { .. } => ::catga::errors::RejectionKind::Conflict,
+                        Self::BankAway { .. } => ::catga::errors::RejectionKind::Conflict,
                     }
                 }
                 fn is_transient(&self) -> bool {

@@ -83,7 +83,7 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
         impl #root::Event for #ident {
             const EPHEMERAL: bool = #is_ephemeral;
             #past
-            fn stream(&self) -> ::core::option::Option<#root::StreamName> {
+            fn stream(&self) -> ::core::option::Option<#root::aggregates::StreamName> {
                 #stream
             }
             #place
@@ -124,7 +124,7 @@ fn stream_of(
         _ => quote!(#(#parts)*),
     };
     quote! {
-        ::core::option::Option::Some(#root::StreamName::of::<#stream>(#key))
+        ::core::option::Option::Some(#root::aggregates::StreamName::of::<#stream>(#key))
     }
 }
 
@@ -274,9 +274,9 @@ mod tests {
             #[automatically_derived]
             impl ::catga::Event for OrderCreated {
                 const EPHEMERAL: bool = false;
-                fn stream(&self) -> ::core::option::Option<::catga::StreamName> {
+                fn stream(&self) -> ::core::option::Option<::catga::aggregates::StreamName> {
                     ::core::option::Option::Some(
-                        ::catga::StreamName::of::<Order>(&(&self.tenant, &self.order_id))
+                        ::catga::aggregates::StreamName::of::<Order>(&(&self.tenant, &self.order_id))
                     )
                 }
                 const CATEGORIES: &'static [&'static str] = &[<Order as ::catga::Stream>::CATEGORY];

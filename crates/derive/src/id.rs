@@ -57,26 +57,26 @@ pub(crate) fn expand(input: TokenStream) -> TokenStream {
             }
         }
         #[automatically_derived]
-        impl #root::StreamKey for #ident {
+        impl #root::aggregates::StreamKey for #ident {
             fn parts(&self, part: &mut dyn ::core::ops::FnMut(&str)) {
-                #root::StreamKey::parts(&self.0, part);
+                #root::aggregates::StreamKey::parts(&self.0, part);
             }
             fn key_type() -> #root::__private::KeyType {
                 use #root::__private::NotAKey as _;
                 #root::__private::KindOf::<#inner>::get().wrapped_in::<Self>(::core::stringify!(#ident))
             }
             fn part_types(&self, part: &mut dyn ::core::ops::FnMut(#root::__private::KeyType)) {
-                part(<Self as #root::StreamKey>::key_type());
+                part(<Self as #root::aggregates::StreamKey>::key_type());
             }
         }
         // `for<'a>` defers the bound to each use, so that an id may wrap a type without `ToSqlValue`.
         #[automatically_derived]
-        impl #root::ToSqlValue for #ident
+        impl #root::tables::ToSqlValue for #ident
         where
-            for<'a> #inner: #root::ToSqlValue,
+            for<'a> #inner: #root::tables::ToSqlValue,
         {
-            fn to_sql_value(&self) -> #root::SqlValue {
-                #root::ToSqlValue::to_sql_value(&self.0)
+            fn to_sql_value(&self) -> #root::tables::SqlValue {
+                #root::tables::ToSqlValue::to_sql_value(&self.0)
             }
         }
         #[automatically_derived]
@@ -140,25 +140,25 @@ mod tests {
                 }
             }
             #[automatically_derived]
-            impl ::catga::StreamKey for OrderId {
+            impl ::catga::aggregates::StreamKey for OrderId {
                 fn parts(&self, part: &mut dyn ::core::ops::FnMut(&str)) {
-                    ::catga::StreamKey::parts(&self.0, part);
+                    ::catga::aggregates::StreamKey::parts(&self.0, part);
                 }
                 fn key_type() -> ::catga::__private::KeyType {
                     use ::catga::__private::NotAKey as _;
                     ::catga::__private::KindOf::<Uuid>::get().wrapped_in::<Self>(::core::stringify!(OrderId))
                 }
                 fn part_types(&self, part: &mut dyn ::core::ops::FnMut(::catga::__private::KeyType)) {
-                    part(<Self as ::catga::StreamKey>::key_type());
+                    part(<Self as ::catga::aggregates::StreamKey>::key_type());
                 }
             }
             #[automatically_derived]
-            impl ::catga::ToSqlValue for OrderId
+            impl ::catga::tables::ToSqlValue for OrderId
             where
-                for<'a> Uuid: ::catga::ToSqlValue,
+                for<'a> Uuid: ::catga::tables::ToSqlValue,
             {
-                fn to_sql_value(&self) -> ::catga::SqlValue {
-                    ::catga::ToSqlValue::to_sql_value(&self.0)
+                fn to_sql_value(&self) -> ::catga::tables::SqlValue {
+                    ::catga::tables::ToSqlValue::to_sql_value(&self.0)
                 }
             }
             #[automatically_derived]

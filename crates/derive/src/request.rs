@@ -80,7 +80,7 @@ pub(crate) fn query(input: TokenStream) -> TokenStream {
     expand(input, Options::new("query", known), |root, ident, level| {
         let level = level.map(|level| {
             quote! {
-                const LEVEL: #root::ReadLevel = #root::ReadLevel::#level;
+                const LEVEL: #root::read_models::ReadLevel = #root::read_models::ReadLevel::#level;
                 const NAMES_LEVEL: bool = true;
             }
         });
@@ -140,7 +140,7 @@ fn expand(
         #errors
         #message
         #[automatically_derived]
-        impl #root::Request for #ident {
+        impl #root::plumbing::Request for #ident {
             type Kind = #kind;
             type Reply = #reply;
             type Error = #error;
@@ -204,7 +204,7 @@ mod tests {
                 type Format = ::catga::MessagePack;
             }
             #[automatically_derived]
-            impl ::catga::Request for CreateOrder {
+            impl ::catga::plumbing::Request for CreateOrder {
                 type Kind = ::catga::plumbing::CommandKind;
                 type Reply = Vec<Order>;
                 type Error = OrderError;
@@ -233,14 +233,14 @@ mod tests {
                 }
             }
             #[automatically_derived]
-            impl my::catga::Request for Ping {
+            impl my::catga::plumbing::Request for Ping {
                 type Kind = my::catga::plumbing::QueryKind;
                 type Reply = ();
                 type Error = my::catga::NoError;
             }
             #[automatically_derived]
             impl my::catga::Query for Ping {
-                const LEVEL: my::catga::ReadLevel = my::catga::ReadLevel::Linearizable;
+                const LEVEL: my::catga::read_models::ReadLevel = my::catga::read_models::ReadLevel::Linearizable;
                 const NAMES_LEVEL: bool = true;
             }
         };

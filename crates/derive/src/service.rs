@@ -86,7 +86,7 @@ fn whole(
     });
     quote! {
         #(impl #impl_generics #parts for #service #where_clause {})*
-        impl #impl_generics #root::Contract for #service #where_clause {
+        impl #impl_generics #root::plumbing::Contract for #service #where_clause {
             const NAME: &'static str = #text;
             fn messages(list: &mut #root::plumbing::ContractList) {
                 let _ = &list;
@@ -94,7 +94,7 @@ fn whole(
                 #(<Self as #parts>::messages(list);)*
             }
         }
-        impl #impl_generics #root::Service for #service #where_clause {
+        impl #impl_generics #root::plumbing::Service for #service #where_clause {
             const NAME: &'static str = #text;
             fn register<Registrar: #root::plumbing::Registrar<Self>>(registrar: &mut Registrar) {
                 let _ = &registrar;

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use catga::backend::{Backend, Parts};
 use catga::host::{Host, StopSignals};
-use catga::{Catga, Fault, NodeName};
+use catga::status::NodeName;
+use catga::{Catga, Fault};
 use catga_http::{Routes, ServeError, Server};
 
 fn signal(name: &str) {

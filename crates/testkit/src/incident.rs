@@ -20,7 +20,7 @@ impl Given {
     /// one. `Personal` values in the file cannot be decrypted.
     ///
     /// ```no_run
-    /// # fn example<Shop: catga::Service + Default>() {
+    /// # fn example<Shop: catga::plumbing::Service + Default>() {
     /// catga_testkit::given().incident("tests/incidents/o-17.json").when_replayed(Shop::default).then_continues();
     /// # }
     /// ```

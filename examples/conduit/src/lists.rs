@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use catga::AnyOf;
 use catga::prelude::*;
-use catga::{AnyOf, List};
+use catga::read_models::List;
 use utoipa::ToSchema;
 
 use crate::articles::{Article, ArticleView};

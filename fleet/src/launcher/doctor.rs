@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use catga::StartFault;
 use catga::backend::Backend;
+use catga::errors::StartFault;
 use catga::host::{MachineCheck, MachineNeeds, Severity};
 use catga::tools::doctor;
 use catga::{Catga, DataDir, WithConfig};

@@ -9,8 +9,8 @@ use catga::backend::{Backend, Memory, Parts};
 use catga::enrolment::Enrolment;
 use catga::host::{Host, Severity, StopSignals};
 use catga::prelude::*;
-use catga::status::Survives;
-use catga::{DataDir, NodeName, Servers};
+use catga::status::{NodeName, Survives};
+use catga::{DataDir, Servers};
 
 use super::members::Member;
 use super::settings::Settings;

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga::Fault;
 use catga::admin::{MembershipChange, MembershipError};
 use catga::backend::{Backend, Parts, PeerCalls, PeerError, PeerRequests};
-use catga::status::MemberStatus;
-use catga::{Fault, NodeName};
+use catga::status::{MemberStatus, NodeName};
 use catga_host::{BoxFuture, Connection, Host};
 
 /// A backend, or its peers, that can fail the transfers of the leadership, as a leader does for a member whose disk is

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use catga::backend::{Tls, certificate_name};
 use catga::host::{Host, Open};
-use catga::{Tls, certificate_name};
 use catga_servers::Ca;
 use catga_testkit::VirtualHost;
 

@@ -4,8 +4,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use catga::backend::Backend;
+use catga::errors::StartError;
 use catga::prelude::*;
-use catga::{Builder, Cluster, Layer, NodeName, Servers, StartError};
+use catga::status::NodeName;
+use catga::{Builder, Cluster, Layer, Servers};
 use catga_host::Host;
 use catga_tape::simulated::Server;
 use catga_testkit::disk::SimDisk;

@@ -7,9 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use catga::failures::{DeliveryFailed, SendFailed, SendFailure};
+use catga::jobs::SendOptions;
 use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::{Builder, Context, SendOptions, SendState};
+use catga::{Builder, Context, SendState};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_vocabulary::CurrentCall;

@@ -8,8 +8,9 @@ use catga::admin::Letter;
 use catga::bridges::BrokerMessage;
 use catga::host::Host;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga::status::SubscriberStatus;
-use catga::{Builder, FaultCode, ReadLevel};
+use catga::{Builder, FaultCode};
 
 /// The name of the outbox of each test.
 pub const OUT: &str = "out";

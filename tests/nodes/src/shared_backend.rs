@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
+use catga::Fault;
 use catga::backend::{Backend, Parts};
-use catga::{Fault, NodeName};
+use catga::status::NodeName;
 use catga_host::Host;
 use catga_journal::{Replica, ReplicaOptions};
 

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use catga::NodeName;
 use catga::admin::{MembershipChange, MembershipError};
 use catga::backend::{PeerCalls, PeerError, PeerRequests};
-use catga::status::{MemberState, MemberStatus};
+use catga::status::{MemberState, MemberStatus, NodeName};
 use catga_host::{BoxFuture, Connection, Host, timeout};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;

@@ -2,8 +2,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::errors::Outcome;
+use catga::messages::Replied;
 use catga::prelude::*;
-use catga::{Outcome, ReadLevel, Replied};
+use catga::read_models::ReadLevel;
 use catga_host::Host;
 use fastrand::Rng;
 use order_cluster::messages::{CancelOrder, CreateOrder};

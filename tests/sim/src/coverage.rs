@@ -1,6 +1,7 @@
 use std::ops::AddAssign;
 
-use catga::{Position, ReadLevel};
+use catga::Position;
+use catga::read_models::ReadLevel;
 use catga_testkit::disk::Counts;
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ mod retention;
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 
-use catga::ReadLevel;
+use catga::read_models::ReadLevel;
 use catga_journal::observed::Probe;
 use catga_testkit::VirtualHost;
 use catga_testkit::disk::{CrashState, CrashStates, Recording};

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use catga::prelude::*;
-use catga::{Builder, Position, ReadLevel};
+use catga::read_models::ReadLevel;
+use catga::{Builder, Position};
 use futures_util::future::{OptionFuture, join, join3};
 use order_cluster::messages::{GetOrder, GetOrderPage};
 use order_cluster::order::{Order, OrderCancelled, OrderCreated, OrderError, OrderId};

@@ -1,8 +1,9 @@
 use std::sync::Arc;
 
+use catga::Wiring;
 use catga::backend::{Backend, Parts};
+use catga::errors::StartError;
 use catga::prelude::*;
-use catga::{StartError, Wiring};
 use catga_host::Host;
 use catga_journal::Replica;
 use catga_raft::{DataOptions, SingleNode, SingleNodeLog, open_single_node};

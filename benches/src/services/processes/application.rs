@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use catga::ReadLevel;
 use catga::applications::{HttpCalls, Import, NatsCalls};
 use catga::http::{ApiKeys, Principal};
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga_servers::{Nats, Port};
 use harness::bytes_in;
 use tempfile::TempDir;

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use catga::Outcome;
 use catga::applications::Shards;
+use catga::errors::Outcome;
 use catga::prelude::*;
 use harness::{Figures, Recorder, SharedLatency};
 use tokio::task::JoinSet;

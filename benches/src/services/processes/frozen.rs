@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use catga::ReadLevel;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use harness::{Figures, Goal, Options, Report, Row};
 use rustix::process::Signal;
 use tokio::runtime::Runtime;

@@ -11,8 +11,9 @@ use webpki::EndEntityCert;
 
 use super::certificate::{NodeKey, check};
 use super::{IssueCertificate, IssuedCertificate};
+use crate::Timestamp;
+use crate::backend::certificate_name;
 use crate::host::Files;
-use crate::{Timestamp, certificate_name};
 
 /// How far a certificate is backdated, to tolerate clock skew.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(3600);

@@ -6,7 +6,7 @@ use rustls::pki_types::UnixTime;
 use super::certificate::{NodeKey, check, digest, only_certificate};
 use super::proof::SignedFields;
 use super::{Base64, IssueCertificate, IssuedCertificate, JoinError, JoinToken};
-use crate::certificate_name;
+use crate::backend::certificate_name;
 
 /// A node's request for its certificate.
 ///
@@ -20,7 +20,7 @@ pub struct JoinRequest {
     key: KeyPair,
 }
 
-/// The files for TLS between nodes, as PEM for [`Tls::from_files`](crate::Tls::from_files).
+/// The files for TLS between nodes, as PEM for [`Tls::from_files`](crate::backend::Tls::from_files).
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeCertificate {

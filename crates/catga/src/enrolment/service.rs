@@ -10,9 +10,8 @@ use super::{
     JoinRequest, JoinTokenStatus, RedeemJoinToken,
 };
 use crate::http::post;
-use crate::{
-    Answer, Environment, Fault, NodeHandle, NodeName, Routes, Timestamp, Tx, View, Wiring, service,
-};
+use crate::status::NodeName;
+use crate::{Answer, Environment, Fault, NodeHandle, Routes, Timestamp, Tx, View, Wiring, service};
 
 /// The service that manages join tokens and signs certificates for new nodes. See the [module](super).
 ///

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use catga::host::{Host, TokioHost};
 use catga::prelude::*;
-use catga::{Builder, Nats, NodeName, Servers};
+use catga::status::NodeName;
+use catga::{Builder, Nats, Servers};
 use catga_tape::simulated::Server;
 use serde_json::Value;
 

@@ -127,14 +127,14 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
             #place_of
             #may_fold
             fn check_key(
-                key: &dyn #root::StreamKey,
-                stream: &#root::StreamName,
+                key: &dyn #root::aggregates::StreamKey,
+                stream: &#root::aggregates::StreamName,
             ) -> ::core::result::Result<(), #root::Fault> {
                 #root::__private::check_key::<Self>(key, stream)
             }
         }
         #(#folds)*
-        impl #root::Aggregate for #state {
+        impl #root::aggregates::Aggregate for #state {
             const USES_META: bool = #uses_meta;
             #forget_after
             #snapshots
@@ -260,8 +260,8 @@ mod tests {
                     ::catga::plumbing::StreamPlace::of_other_name::<Self>(event).is_some()
                 }
                 fn check_key(
-                    key: &dyn ::catga::StreamKey,
-                    stream: &::catga::StreamName,
+                    key: &dyn ::catga::aggregates::StreamKey,
+                    stream: &::catga::aggregates::StreamName,
                 ) -> ::core::result::Result<(), ::catga::Fault> {
                     ::catga::__private::check_key::<Self>(key, stream)
                 }
@@ -277,7 +277,7 @@ mod tests {
                     ::core::result::Result::Ok(state)
                 }
             }
-            impl ::catga::Aggregate for Order {
+            impl ::catga::aggregates::Aggregate for Order {
                 const USES_META: bool = true;
 
                 fn fold(

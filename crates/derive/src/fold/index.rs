@@ -131,7 +131,7 @@ impl IndexMethod {
             #(#cfgs)*
             impl #state where for<'a> #values: #root::plumbing::IndexValues {
                 #[doc = #doc]
-                #visibility const #constant: #root::Index<Self, #parts> = #root::Index::named(#name);
+                #visibility const #constant: #root::read_models::Index<Self, #parts> = #root::read_models::Index::named(#name);
             }
         }
     }

@@ -83,7 +83,7 @@ pub(crate) fn expand(options: TokenStream, item: TokenStream) -> TokenStream {
         #block
         #errors
         #assertion
-        impl #root::Projection for #state {
+        impl #root::read_models::Projection for #state {
             const NAME: &'static str = #name;
             const VERSION: u32 = #number;
             #proof
@@ -113,12 +113,12 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
     quote! {
         const DEBUG_DIGEST: ::core::option::Option<#root::__private::DebugDigest> = #digest;
         const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
-            ::core::option::Option::Some(<#root::MessagePack as #root::Format>::digest);
+            ::core::option::Option::Some(<#root::MessagePack as #root::formats::Format>::digest);
         fn save(
             &self,
         ) -> ::core::result::Result<
             ::core::option::Option<::std::vec::Vec<u8>>,
-            #root::EncodeError,
+            #root::formats::EncodeError,
         > {
             let bytes =
                 <#state as #root::__private::Checkpointed>::save_as::<#root::MessagePack>(self)?;
@@ -126,7 +126,7 @@ fn checkpoint(root: &TokenStream, state: &Type) -> TokenStream {
         }
         fn restore(
             bytes: &[u8],
-        ) -> ::core::result::Result<::core::option::Option<Self>, #root::DecodeError> {
+        ) -> ::core::result::Result<::core::option::Option<Self>, #root::formats::DecodeError> {
             let state =
                 <#state as #root::__private::Checkpointed>::restore_as::<#root::MessagePack>(bytes)?;
             ::core::result::Result::Ok(::core::option::Option::Some(state))
@@ -180,7 +180,7 @@ mod tests {
                     recorded_name::<OrderCancelled>()
                 ]);
             };
-            impl ::catga::Projection for Book {
+            impl ::catga::read_models::Projection for Book {
                 const NAME: &'static str = "orders";
                 const VERSION: u32 = 2;
                 #proof
@@ -218,12 +218,12 @@ mod tests {
                     ::catga::__private::DebugOf::<Self>::DIGEST
                 };
                 const STATE_DIGEST: ::core::option::Option<fn(&[u8]) -> u64> =
-                    ::core::option::Option::Some(<::catga::MessagePack as ::catga::Format>::digest);
+                    ::core::option::Option::Some(<::catga::MessagePack as ::catga::formats::Format>::digest);
                 fn save(
                     &self,
                 ) -> ::core::result::Result<
                     ::core::option::Option<::std::vec::Vec<u8>>,
-                    ::catga::EncodeError,
+                    ::catga::formats::EncodeError,
                 > {
                     let bytes =
                         <Book as ::catga::__private::Checkpointed>::save_as::<::catga::MessagePack>(self)?;
@@ -231,7 +231,7 @@ mod tests {
                 }
                 fn restore(
                     bytes: &[u8],
-                ) -> ::core::result::Result<::core::option::Option<Self>, ::catga::DecodeError>
+                ) -> ::core::result::Result<::core::option::Option<Self>, ::catga::formats::DecodeError>
                 {
                     let state =
                         <Book as ::catga::__private::Checkpointed>::restore_as::<::catga::MessagePack>(bytes)?;

@@ -144,7 +144,7 @@ impl Handler {
         let sendable = relocated(quote!(+ ::core::marker::Send + 'a), answer);
         let future = quote!(#future_of<Output = #answer> #sendable);
         // With one span, an error of the message type is reported once.
-        let handle = relocated(quote!(#root::Handle), message);
+        let handle = relocated(quote!(#root::plumbing::Handle), message);
         let offers = relocated(quote!(#root::plumbing::Offers), message);
         let open = relocated(quote!(<), message);
         let close = relocated(quote!(>), message);

@@ -179,7 +179,7 @@ impl Subscriber {
             {
                 #assertion
                 struct #subscriber #impl_generics (::std::sync::Arc<#service>) #where_clause;
-                impl #impl_generics #root::Subscriber for #subscriber #type_generics #where_clause {
+                impl #impl_generics #root::subscribers::Subscriber for #subscriber #type_generics #where_clause {
                     type Event = #event;
                     type Scope = #scope;
                     const NAME: &'static str = #name;
@@ -247,7 +247,7 @@ impl Subscriber {
         });
         let future = quote! {
             impl ::core::future::Future<
-                Output = ::core::result::Result<(), #root::SubscriberError>,
+                Output = ::core::result::Result<(), #root::subscribers::SubscriberError>,
             > + ::core::marker::Send + 'a
         };
         // The spans make the compiler point at the method if its future is not `Send`, and at an invalid return type.

@@ -29,7 +29,7 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
     contains(
         &written,
         quote! {
-            impl ::catga::Handle<CreateOrder> for Orders {
+            impl ::catga::plumbing::Handle<CreateOrder> for Orders {
                 type Scope = ::catga::plumbing::Durable;
                 fn handle<'a>(&'a self, message: CreateOrder, tx: &'a mut ::catga::Tx)
                 -> impl ::core::future::Future<Output = Answer<Order, OrderError>>
@@ -40,7 +40,7 @@ fn a_handler_is_durable_if_it_takes_a_tx() {
             }
             impl ::catga::plumbing::Offers<CreateOrder> for Orders {}
             #[cfg(feature = "reading")]
-            impl ::catga::Handle<GetOrder> for Orders {
+            impl ::catga::plumbing::Handle<GetOrder> for Orders {
                 type Scope = ::catga::plumbing::Plain;
                 fn handle<'a>(&'a self, message: GetOrder, (): ())
                 -> impl ::core::future::Future<Output = Answer<Order, OrderError>>
@@ -90,7 +90,7 @@ fn a_subscriber_gets_its_own_type() {
         &written,
         quote! {
             struct ConfirmSubscriber<C: Clock>(::std::sync::Arc<Orders<C>>);
-            impl<C: Clock> ::catga::Subscriber for ConfirmSubscriber<C> {
+            impl<C: Clock> ::catga::subscribers::Subscriber for ConfirmSubscriber<C> {
                 type Event = OrderCreated;
                 type Scope = ::catga::plumbing::Plain;
                 const NAME: &'static str = "confirm-by-mail";
@@ -102,7 +102,7 @@ fn a_subscriber_gets_its_own_type() {
                     _delivery: &'a ::catga::Delivery,
                     (): (),
                 ) -> impl ::core::future::Future<
-                    Output = ::core::result::Result<(), ::catga::SubscriberError>,
+                    Output = ::core::result::Result<(), ::catga::subscribers::SubscriberError>,
                 > + ::core::marker::Send + 'a {
                     async move {
                         let outcome = <Orders<C> >::confirm(&self.0, event).await;
@@ -188,7 +188,7 @@ fn a_part_registers_itself_with_the_main_block() {
     );
     contains(&part, quote!(pub(crate) trait ServicePartOfOrders));
     contains(&part, quote!(is_named::<super::Orders>();));
-    assert!(!part.contains("::catga::Servicefor"), "{part}");
+    assert!(!part.contains("::catga::plumbing::Servicefor"), "{part}");
 }
 
 #[test]

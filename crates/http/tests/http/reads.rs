@@ -4,7 +4,8 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::{Call, Catga, Fault, Layer, Limits, Offset, Position, Settled};
+use catga::history::Offset;
+use catga::{Call, Catga, Fault, Layer, Limits, Position, Settled};
 use catga_http::{ApiKeys, Page, Paged, Principal, Routes, get};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;

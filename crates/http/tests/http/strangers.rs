@@ -9,8 +9,9 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::request::Parts;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
+use catga::Personal;
+use catga::formats::{DecodeError, EncodeError};
 use catga::prelude::*;
-use catga::{DecodeError, EncodeError, Personal};
 use catga_http::{AuthenticationError, Principal, Routes, get, post};
 use futures_util::StreamExt;
 use tower::ServiceExt;
@@ -124,7 +125,7 @@ fn a_handler_learns_of_a_revocation_within_five_seconds() {
 async fn a_merged_route_takes_no_personal_data_from_a_caller_and_still_reads_stored_data() {
     use axum::extract::{Json, Path};
     use axum::http::StatusCode;
-    use catga::Format;
+    use catga::formats::Format;
     use serde::de::value::{Error, StrDeserializer};
 
     let stored = async |State(node): State<Node>| {
@@ -156,7 +157,7 @@ const ENCRYPTED: &str = r#"{"mail":{"person":"ann","encrypted":"00"}}"#;
 /// A format of the program.
 struct OwnJson;
 
-impl catga::Format for OwnJson {
+impl catga::formats::Format for OwnJson {
     const NAME: &'static str = "own";
 
     fn encode<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -185,7 +186,8 @@ impl Ward {
 
 /// Runs the saga `k`.
 async fn admit(node: &Node) {
-    let admit = <catga::MessagePack as catga::Format>::decode::<Admit>(ENCRYPTED.as_bytes());
+    let admit =
+        <catga::MessagePack as catga::formats::Format>::decode::<Admit>(ENCRYPTED.as_bytes());
     node.send(admit.expect("stored data")).key("k").await.expect("it ends");
 }
 

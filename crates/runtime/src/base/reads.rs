@@ -28,7 +28,8 @@ thread_local! {
 /// in a handler with a `Tx`, or on a task that `reads` spawns.
 ///
 /// ```
-/// # use catga::{Aggregate, Fault, States};
+/// # use catga::aggregates::Aggregate;
+/// # use catga::{Fault, States};
 /// # async fn example<Price: Aggregate>(prices: States<Price>) -> Result<(), Fault> {
 /// let price = catga::read_locally(prices.get("tea")).await?;
 /// # Ok(())

@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use catga::FaultCode;
+use catga::aggregates::{Condition, StreamName};
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{Condition, FaultCode, Offset, StreamName};
 use catga_testkit::{events, given, time};
 
 use crate::orders::*;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use catga::Builder;
 use catga::applications::{Export, Import, Shards};
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Builder, Outcome};
 use catga_testkit::{ShardCalls, TestShards, run};
 
 /// Replies with the number of its shard.

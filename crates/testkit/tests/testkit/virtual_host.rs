@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Limits;
+use catga::errors::Outcome;
 use catga::host::{Host, TaskEnd};
 use catga::prelude::*;
-use catga::{Limits, Outcome};
 use catga_testkit::{VirtualHost, time};
 
 use crate::orders::*;

@@ -43,7 +43,7 @@ impl RecordedEvent {
     ///
     /// ```
     /// # fn example(event: &catga::RecordedEvent) {
-    /// let is_last = event.boundary() == Some(catga::Boundary::End);
+    /// let is_last = event.boundary() == Some(catga::aggregates::Boundary::End);
     /// # }
     /// ```
     pub fn boundary(&self) -> Option<Boundary> {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use catga::{EventMeta, Offset, Position, StreamName};
+use catga::aggregates::StreamName;
+use catga::history::Offset;
+use catga::{EventMeta, Position};
 use catga_servers::MongoSet;
 
 include!("mongo_read_model/recipe.rs");

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::{Builder, Fault, Limits, NodeName, Postgres};
+use catga::status::NodeName;
+use catga::{Builder, Fault, Limits, Postgres};
 use catga_host::Host;
 use catga_journal::{Replica, ReplicaOptions};
 use catga_tests::shared_log::SharedLog;

@@ -4,13 +4,17 @@ use std::fmt;
 use std::sync::Arc;
 
 use catga::__private::Checkpointed;
+use catga::aggregates::{Aggregate, StreamName};
+use catga::formats::{DecodeError, EncodeError};
 use catga::plumbing::{
-    CommandKind, ContractList, Durable, Each, Folds, Offers, OnFailure, Plain, QueryKind, Registrar,
+    CommandKind, Contract, ContractList, Durable, Each, Folds, Handle, Offers, OnFailure, Plain,
+    QueryKind, Registrar, Request, Service,
 };
+use catga::read_models::Projection;
+use catga::subscribers::{Subscriber, SubscriberError};
 use catga::{
-    Aggregate, Answer, Catga, Command, Contract, DecodeError, Delivery, DomainError, EncodeError,
-    Event, EventMeta, FoldError, Handle, Message, MessagePack, Projection, Query, RecordedEvent,
-    Request, Service, Stream, StreamEvent, StreamName, Subscriber, SubscriberError, Tx, View,
+    Answer, Catga, Command, Delivery, DomainError, Event, EventMeta, FoldError, Message,
+    MessagePack, Query, RecordedEvent, Stream, StreamEvent, Tx, View,
 };
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,10 @@
 //! Aggregates with and without a constructor, and their errors for misplaced events.
 
 use crate::orders::*;
+use catga::aggregates::StreamName;
 use catga::plumbing::Folds;
 use catga::prelude::*;
-use catga::{Position, Stream, StreamName};
+use catga::{Position, Stream};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Count {

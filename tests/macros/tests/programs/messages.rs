@@ -1,9 +1,10 @@
 //! All options of all derives.
 
+use catga::aggregates::{StreamKey, StreamName};
+use catga::errors::RejectionKind;
 use catga::prelude::*;
-use catga::{
-    FieldFaults, Message, MessagePack, ReadLevel, RejectionKind, Stream, StreamKey, StreamName,
-};
+use catga::read_models::ReadLevel;
+use catga::{FieldFaults, Message, MessagePack, Stream};
 
 /// A re-export of the framework, as in a company's platform crate.
 mod platform {

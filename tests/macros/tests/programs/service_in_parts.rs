@@ -1,8 +1,7 @@
 //! A service with methods in several modules, and a contract that it fulfils.
 
 use crate::orders::*;
-use catga::Contract;
-use catga::plumbing::ContractList;
+use catga::plumbing::{Contract, ContractList};
 use catga::prelude::*;
 
 contract! {

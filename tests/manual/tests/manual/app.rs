@@ -4,12 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::aggregates::StreamKey;
 pub(crate) use catga::applications::{Sharded, Shards};
 use catga::axum::Router;
 use catga::axum::body::{Body, to_bytes};
 use catga::axum::http::request;
 use catga::bridges::MemoryBroker;
-use catga::{Event, Node, Query, RootKeys, StreamKey};
+use catga::{Event, Node, Query, RootKeys};
 use catga_testkit::{TestShards, VirtualHost};
 use tower::ServiceExt;
 

@@ -15,9 +15,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use catga::__private::DeclaredContract;
+use catga::Builder;
 use catga::applications::{Export, Import, Shards};
 use catga::bridges::MemoryBroker;
-use catga::{Builder, StartError};
+use catga::errors::StartError;
 use catga_testkit::{ShardCalls, TestShards, VirtualHost};
 
 use crate::app::{App, printed};

@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 
+use catga::Builder;
 use catga::prelude::*;
-use catga::{Builder, ReadLevel};
+use catga::read_models::ReadLevel;
 
 /// An order's id.
 #[derive(Id, Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

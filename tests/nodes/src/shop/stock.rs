@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use catga::backend::Memory;
 use catga::prelude::*;
-use catga::{Builder, Layer, ReadLevel};
+use catga::read_models::ReadLevel;
+use catga::{Builder, Layer};
 use tokio::time::sleep;
 
 use crate::ms;

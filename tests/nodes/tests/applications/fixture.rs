@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 pub(crate) use std::time::Duration;
 
+pub(crate) use catga::FaultCode;
 use catga::admin::SagaHandle;
 pub(crate) use catga::applications::{CallFaults, Export, Import, MemoryCalls};
+pub(crate) use catga::errors::Outcome;
 pub(crate) use catga::prelude::*;
 use catga::resilience::Retry;
 pub(crate) use catga::status::SagaState;
 use catga::status::SagaStatus;
 use catga::{Builder, Context, Limits, Personal, RootKeys};
-pub(crate) use catga::{FaultCode, Outcome};
 use catga_host::{BoxFuture, Host};
 pub(crate) use catga_testkit::run;
 use catga_testkit::{VirtualHost, Wait};
@@ -285,7 +286,10 @@ impl Shop {
         self.try_start(application).await.expect("it starts");
     }
 
-    pub(crate) async fn try_start(&mut self, application: usize) -> Result<(), catga::StartError> {
+    pub(crate) async fn try_start(
+        &mut self,
+        application: usize,
+    ) -> Result<(), catga::errors::StartError> {
         let till = self.till.clone();
         let mut builder = match application {
             ORDERS => orders(self.function, (self.configure)(import(&self.calls, "orders"))),

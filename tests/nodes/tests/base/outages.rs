@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use catga::bridges::{BrokerMessage, Inbox, MemoryBroker};
+use catga::history::Offset;
 use catga::host::Host;
 use catga::prelude::*;
-use catga::{FaultCode, Limits, Offset};
+use catga::{FaultCode, Limits};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

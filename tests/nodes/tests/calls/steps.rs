@@ -9,7 +9,7 @@ use futures_util::future::{join_all, select};
 
 use crate::fixture::*;
 
-fn charge(saga: &Saga, cents: i64) -> catga::Step<'_, Reply> {
+fn charge(saga: &Saga, cents: i64) -> catga::sagas::Step<'_, Reply> {
     saga.send(Charge { cents }).compensate(Charge { cents: -cents })
 }
 

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use catga::Cluster;
+use catga::errors::StartError;
 use catga::prelude::*;
 use catga::status::{ClusterStatus, MemberState, NodeState};
-use catga::{Cluster, StartError};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 use catga_testkit::VirtualHost;

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use catga::ReadLevel;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga::status::ClusterStatus;
 use catga_fuzz::by_tier;
 use catga_testkit::VirtualHost;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use catga::admin::Backups;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga::tools::{Which, restore_on};
-use catga::{Builder, DataDir, Personal, ReadLevel, RootKeys};
+use catga::{Builder, DataDir, Personal, RootKeys};
 use catga_host::Host;
 use catga_testkit::disk::{Call, Fault as DiskFault};
 use catga_tests::{TestCluster, leader, ms, name};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{DataDir, FaultCode, Outcome};
+use catga::{DataDir, FaultCode};
 use catga_fuzz::by_tier;
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::shop::{CreateOrder, count, order, shop};

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use catga::MessagePack;
 use catga::backend::{PeerCalls, PeerError};
 use catga::prelude::*;
-use catga::{MessagePack, NodeName};
+use catga::status::NodeName;
 use catga_fuzz::Choices;
 use catga_testkit::VirtualHost;
 use catga_tests::{NAMES, TestCluster};

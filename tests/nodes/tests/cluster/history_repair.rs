@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use catga::ReadLevel;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga_host::Host;
 use catga_testkit::disk::{Call, Fault};
 use catga_tests::shop::{CountOrders, CreateOrder, OrderCreated, OrderId, order, shop};

@@ -5,8 +5,8 @@ mod removal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use catga::Outcome;
 use catga::admin::MembershipError;
+use catga::errors::Outcome;
 use catga::prelude::*;
 use catga::status::NodeState;
 use catga_fuzz::by_tier;

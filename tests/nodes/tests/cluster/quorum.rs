@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use catga::errors::Outcome;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga::status::NodeState;
-use catga::{FaultCode, Limits, Outcome, ReadLevel};
+use catga::{FaultCode, Limits};
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_testkit::VirtualHost;

@@ -1,7 +1,8 @@
 //! `node.append`: events without a handler, at an expected version and under a key.
 
+use catga::messages::Appended;
 use catga::prelude::*;
-use catga::{Appended, Builder, FaultCode};
+use catga::{Builder, FaultCode};
 use catga_testkit::run;
 use catga_tests::{TestCluster, leader};
 use futures_util::future::join_all;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::FaultCode;
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{FaultCode, Outcome};
 use catga_fuzz::by_tier;
 use catga_tests::shop::*;
 
@@ -38,7 +39,7 @@ async fn retry_with_message_id_gets_the_first_answer() {
 #[tokio::test]
 async fn unknown_message_id_is_rejected_as_expired() {
     let node = start().await;
-    let stranger = catga::MessageId::new(catga::SessionId(999), 1);
+    let stranger = catga::messages::MessageId::new(catga::messages::SessionId(999), 1);
     let failure = node.send(CreateOrder::for_customer("ann")).id(stranger).await;
     let fault = failure.expect_err("refused");
     assert_eq!(fault.fault().map(Fault::code), Some(FaultCode::Expired));

@@ -1,8 +1,9 @@
 //! A key of the wrong type is refused wherever it names an aggregate.
 
+use catga::At;
+use catga::aggregates::StreamKey;
 use catga::history::StateError;
 use catga::prelude::*;
-use catga::{At, StreamKey};
 
 #[derive(Id, Clone, Copy, Serialize, Deserialize)]
 struct InvoiceId(u64);

@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
+use catga::layers::Class;
 use catga::prelude::*;
-use catga::{Call, Class, FaultCode, Layer, Settled};
+use catga::{Call, FaultCode, Layer, Settled};
 use catga_tests::shop::*;
 use catga_tests::wait_until;
 

@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use catga::admin::Pausable;
-use catga::{Builder, Call, Layer, NodeHandle, Outcome, Settled};
+use catga::errors::Outcome;
+use catga::{Builder, Call, Layer, NodeHandle, Settled};
 use catga_host::Host;
 use catga_tests::office::*;
 use catga_tests::{TestCluster, fault};

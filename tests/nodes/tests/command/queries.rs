@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use catga::errors::Outcome;
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{FaultCode, Offset, Outcome, Position, ReadLevel};
+use catga::read_models::ReadLevel;
+use catga::{FaultCode, Position};
 use catga_tests::shop::*;
 
 fn code<R: std::fmt::Debug, E: std::fmt::Debug>(answer: Answer<R, E>) -> FaultCode {

@@ -10,7 +10,8 @@ mod views;
 
 use std::fmt::Debug;
 
-use catga::{Answer, Failure, Fault, FaultCode, Outcome};
+use catga::errors::Outcome;
+use catga::{Answer, Failure, Fault, FaultCode};
 
 /// Returns the fault of a command whose effect cannot be read back.
 #[track_caller]

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use catga::history::At;
+use catga::history::{At, Offset};
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Limits, NodeHandle, Offset, Position, States};
+use catga::{Builder, FaultCode, Limits, NodeHandle, Position, States};
 use catga_testkit::run;
 use catga_tests::{TestCluster, fault, ms};
 use futures_util::future::join_all;

@@ -38,7 +38,7 @@ fn node_reopens_its_session_after_a_late_entry_of_a_dead_start() {
             nodes[node].send(order).await.expect("created in another session");
         }
         let counted = nodes[2].ask(CountOrders { customer: "ada".to_owned() });
-        assert_eq!(counted.level(catga::ReadLevel::Linearizable).await, Ok(6));
+        assert_eq!(counted.level(catga::read_models::ReadLevel::Linearizable).await, Ok(6));
     });
 }
 

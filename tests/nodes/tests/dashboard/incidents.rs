@@ -230,7 +230,7 @@ fn personal_data_stays_encrypted_and_wrong_requests_are_named() {
         assert!(payload.contains("xxxxxxxxx") && !payload.contains("Secret"), "{payload}");
 
         let now = node.position();
-        let future = catga::Position { offset: catga::Offset(now.offset.0 + 99), ..now };
+        let future = catga::Position { offset: catga::history::Offset(now.offset.0 + 99), ..now };
         let restored = catga::Position { incarnation: now.incarnation ^ 1, ..now };
         for (query, status, detail) in [
             (String::new(), 400, "at least one `stream`"),

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use catga::formats::{DecodeError, EncodeError, Format};
 use catga::http::Routes;
 use catga::prelude::*;
-use catga::{DecodeError, EncodeError, Format};
 use catga_runtime::{payload_json, payload_json_in};
 use catga_testkit::run;
 use serde::de::DeserializeOwned;

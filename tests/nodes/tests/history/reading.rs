@@ -305,7 +305,7 @@ async fn an_aggregate_has_the_state_of_any_version_position_or_time() {
         first.position, first.at
     );
     assert_eq!(error(At::Time(Timestamp::from_millis(first.at.as_millis() - 1))).await, begins);
-    let before = Position { offset: catga::Offset(1), ..first.position };
+    let before = Position { offset: catga::history::Offset(1), ..first.position };
     assert_eq!(error(At::Position(before)).await, begins);
     let none = node.state::<Account>("none").at(At::Latest).await.expect_err("it never was");
     assert_eq!(none.to_string(), "there is no stream `account/none`");
@@ -313,7 +313,7 @@ async fn an_aggregate_has_the_state_of_any_version_position_or_time() {
         Err(StateError::Fault(fault)) => fault.code().as_str(),
         other => panic!("{other:?}"),
     };
-    let later = Position { offset: catga::Offset(10_000), ..first.position };
+    let later = Position { offset: catga::history::Offset(10_000), ..first.position };
     assert_eq!(fault(later).await, "position-not-reached");
     let other = Position { incarnation: first.position.incarnation ^ 1, ..first.position };
     assert_eq!(fault(other).await, "position-unknown");
@@ -330,7 +330,7 @@ async fn a_cursor_ahead_of_the_node_waits_for_its_events() {
     let node = in_memory().await;
     deposit(&node, "a", &[1]).await;
     let mut ahead = node.position();
-    ahead.offset = catga::Offset(ahead.offset.0 + 1);
+    ahead.offset = catga::history::Offset(ahead.offset.0 + 1);
     for place in [HistoryCursor::from(ahead), format!("{ahead}.0").parse().expect("a cursor")] {
         let page = node.events().after(place).page(10).await.expect("a page");
         assert_eq!((page.events.len(), page.next, page.has_more), (0, place, false));
@@ -346,7 +346,7 @@ async fn a_cursor_ahead_of_the_node_waits_for_its_events() {
 async fn a_live_reader_gets_the_rest_of_an_effect_that_the_node_applies_later() {
     let node = in_memory().await;
     deposit(&node, "a", &[1]).await;
-    let next = catga::Offset(node.position().offset.0 + 1);
+    let next = catga::history::Offset(node.position().offset.0 + 1);
     let first = Position { offset: next, ..node.position() };
     let first: HistoryCursor = format!("{first}.0").parse().expect("a cursor");
     let mut live = node.events().after(first).live();

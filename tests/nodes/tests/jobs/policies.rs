@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::jobs::SendOptions;
 use catga::prelude::*;
 use catga::resilience::{Rate, Retry};
-use catga::{FaultCode, Limits, Schedule, SendOptions, SendState};
+use catga::{FaultCode, Limits, Schedule, SendState};
 use catga_host::Host;
 use catga_testkit::run;
 use catga_tests::invoices::*;

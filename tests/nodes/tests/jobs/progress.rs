@@ -159,7 +159,8 @@ fn a_million_reports_cost_a_transaction_a_second_and_leave_no_record() {
         assert!((11..20).contains(&transactions), "{transactions}");
 
         host.sleep(MINUTE).await;
-        let options = ReplicaOptions::new(catga::NodeName::new("reader")).with_incarnation(7);
+        let options =
+            ReplicaOptions::new(catga::status::NodeName::new("reader")).with_incarnation(7);
         let open = async |applier| Ok(cluster.log().open(1, applier));
         let journal = Replica::open(host.clone(), options, open).await.expect("opened");
         journal.applied().reach(node.position().offset).await;

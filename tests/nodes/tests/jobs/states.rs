@@ -43,7 +43,8 @@ fn each_end_is_kept_for_the_stated_time_and_then_leaves_no_record() {
         assert_eq!(got.map_err(|fault| fault.code()), Err(FaultCode::NotFound));
 
         let prefix = "catga.agenda/send-";
-        let options = ReplicaOptions::new(catga::NodeName::new("reader")).with_incarnation(7);
+        let options =
+            ReplicaOptions::new(catga::status::NodeName::new("reader")).with_incarnation(7);
         let open = async |applier| Ok(cluster.log().open(1, applier));
         let journal = Replica::open(host.clone(), options, open).await.expect("opened");
         journal.applied().reach(node.position().offset).await;

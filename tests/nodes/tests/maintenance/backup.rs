@@ -9,10 +9,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga::admin::{BackupError, Backups};
+use catga::errors::StartError;
 use catga::prelude::*;
 use catga::status::NodeState;
 use catga::tools::{RestoreError, Restored, Which, restore_on, restore_to_on};
-use catga::{Failure, FaultCode, Limits, StartError};
+use catga::{Failure, FaultCode, Limits};
 use catga_fuzz::by_tier;
 use catga_host::{Host, Open};
 

@@ -4,10 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Builder;
 use catga::admin::{Backup, Backups};
+use catga::errors::StartError;
 use catga::prelude::*;
+use catga::status::NodeName;
 use catga::tools::{Which, restore_to_on};
-use catga::{Builder, NodeName, StartError};
 use catga_host::{Host, timeout};
 use catga_journal::{DirectoryObjects, Objects};
 use catga_tape::simulated::Dump;

@@ -4,9 +4,10 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::errors::StartError;
 use catga::prelude::*;
 use catga::tools::{Which, restore_to_on};
-use catga::{Builder, DataDir, Limits, Servers, StartError};
+use catga::{Builder, DataDir, Limits, Servers};
 use catga_host::Host;
 use catga_tape::simulated::{Dump, Server};
 use catga_testkit::{VirtualHost, Wait, run};

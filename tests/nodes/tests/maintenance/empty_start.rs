@@ -4,10 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Builder;
 use catga::admin::Backups;
 use catga::prelude::*;
+use catga::status::NodeName;
 use catga::tools::Which;
-use catga::{Builder, NodeName};
 use catga_host::{Host, timeout};
 use catga_journal::{DirectoryObjects, Objects};
 use catga_raft::{DataDirError, RestoreError};

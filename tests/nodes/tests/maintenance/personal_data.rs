@@ -385,7 +385,7 @@ fn the_backup_of_a_stopped_node_lists_the_erased_people() {
 
         // A restored node that has never started.
         let server = catga_tape::simulated::Server::new(host.clone(), 1);
-        let (store, courier) = server.connect(&host, catga::NodeName::new("node1"));
+        let (store, courier) = server.connect(&host, catga::status::NodeName::new("node1"));
         let servers = catga::Servers::connected(store, courier).app(&options.application);
         let restore =
             catga::tools::restore_to_on(&host, servers, "/backups", first, "/idle", "node1");

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::errors::{Outcome, StartError};
 use catga::prelude::*;
-use catga::{DataDir, FaultCode, Limits, Outcome, StartError};
+use catga::{DataDir, FaultCode, Limits};
 use catga_host::Host;
 use catga_journal::segment::{FileKind, read_whole, write_whole};
 use catga_testkit::VirtualHost;

@@ -4,9 +4,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use catga::errors::Outcome;
 use catga::prelude::*;
 use catga::status::NodeState;
-use catga::{FaultCode, Limits, NodeHandle, Outcome, Wiring};
+use catga::{FaultCode, Limits, NodeHandle, Wiring};
 use catga_tests::shop::*;
 use catga_tests::{TestCluster, fault, wait_until};
 use tokio::sync::Semaphore;

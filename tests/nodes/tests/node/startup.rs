@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::Limits;
+use catga::errors::StartFault;
 use catga::prelude::*;
-use catga::{Limits, StartFault};
 use catga_tests::shop::*;
 
 #[derive(Command, Serialize, Deserialize)]

@@ -3,9 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 pub(crate) use std::time::Duration;
 
+pub(crate) use catga::FaultCode;
+pub(crate) use catga::errors::Outcome;
 pub(crate) use catga::prelude::*;
 pub(crate) use catga::resilience::{Breaker, Rate, Retry};
-pub(crate) use catga::{FaultCode, Outcome};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use futures_util::FutureExt;

@@ -6,19 +6,23 @@ pub(crate) mod persistent_journal;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga::backend::journal::{
-    Counted, EngineVersions, Filter, Guarantees, Journal, Leadership, LogLimits, MemoryLog, Page,
-    Pending, RecordedOutcome, Replica, ReplicaOptions, Watermark,
-};
+use catga::Position;
+use catga::aggregates::StreamName;
 use catga::backend::{Backend, Parts};
+use catga::history::Offset;
 use catga::host::{BoxFuture, Disk, Host};
+use catga::messages::MessageId;
 use catga::prelude::*;
+use catga::read_models::{Projection, ReadLevel};
 use catga::status::ProjectionStatus;
-use catga::{MessageId, Offset, Position, Projection, ReadLevel, StreamName};
 use catga_engine::{Effect, IdempotencyKey, Lookup, RecordHead, RememberedKeys};
 use catga_host::TokioHost;
 use catga_journal::conformance::{JournalHarness, journal_4_pages_in_both_directions_agree};
 use catga_journal::segment::{FileKind, read_whole, write_whole};
+use catga_journal::{
+    Counted, EngineVersions, Filter, Guarantees, Journal, Leadership, LogLimits, MemoryLog, Page,
+    Pending, RecordedOutcome, Replica, ReplicaOptions, Watermark,
+};
 use catga_tests::shop::StockAdded;
 use catga_tests::wait_until;
 use catga_vocabulary::StreamSlice;

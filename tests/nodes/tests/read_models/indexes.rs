@@ -25,8 +25,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Offset};
+use catga::{Builder, FaultCode};
 use catga_host::Host;
 use catga_testkit::{VirtualHost, Wait, disk, run};
 use catga_tests::{TestCluster, fault, leader};

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use catga::Projection;
+use catga::read_models::Projection;
 use catga_host::Host;
 use catga_tests::office::*;
 use catga_tests::purses::Op::*;

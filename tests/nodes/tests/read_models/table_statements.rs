@@ -364,7 +364,7 @@ async fn a_value_of_a_fold_cannot_read_the_clock() {
         create view recent as select * from log where at > date('now')";
     let store = Sqlite.open(TablePlace::new("log", 1, 1, SCHEMA)).await.expect("opened");
     let write = async |rows: Rows| {
-        store.begin(catga::Offset::ZERO, catga::Offset::ZERO).await?;
+        store.begin(catga::history::Offset::ZERO, catga::history::Offset::ZERO).await?;
         store.run(rows.statements()).await?;
         store.commit().await
     };

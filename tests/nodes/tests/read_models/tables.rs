@@ -18,8 +18,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use catga::errors::StartFault;
 use catga::prelude::*;
-use catga::{Builder, FaultCode, StartFault, TableProjection};
+use catga::{Builder, FaultCode, TableProjection};
 use catga_sqlite::Sqlite;
 use catga_tests::wait_until;
 use catga_vocabulary::{TableBackend, TableError, TableFuture, TablePlace, TableStore};

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use catga::backend::Backend;
-use catga::{Builder, DataDir, NodeName};
+use catga::status::NodeName;
+use catga::{Builder, DataDir};
 use catga_engine::{Directive, Effect};
 use catga_testkit::VirtualHost;
 use catga_tests::office::*;

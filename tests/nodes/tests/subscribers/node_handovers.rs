@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use catga::DataDir;
 use catga::prelude::*;
-use catga::{DataDir, Subscriber, SubscriberError};
+use catga::subscribers::{Subscriber, SubscriberError};
 use catga_testkit::Wait;
 use catga_tests::copy_dir;
 use catga_tests::shop::Ordered;

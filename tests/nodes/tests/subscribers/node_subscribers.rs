@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use catga::backend::{Backend, Parts};
 use catga::prelude::*;
-use catga::status::SubscriberState;
-use catga::{DataDir, Limits, NodeName};
+use catga::status::{NodeName, SubscriberState};
+use catga::{DataDir, Limits};
 use catga_fuzz::by_tier;
 use catga_host::{Files as _, Host, Open};
 use catga_testkit::VirtualHost;

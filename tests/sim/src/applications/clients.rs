@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use catga::FaultCode;
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{FaultCode, Outcome};
 use catga_host::Host;
 
 use super::contracts::{Deposit, Refused};

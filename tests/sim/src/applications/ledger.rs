@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use catga::Offset;
+use catga::history::Offset;
 use serde::{Deserialize, Serialize};
 
 use super::machine::Application;

@@ -68,7 +68,7 @@ pub(super) struct Machine {
     process: Arc<Mutex<Process>>,
 }
 
-type Started = BoxFuture<'static, Result<Node, catga::StartError>>;
+type Started = BoxFuture<'static, Result<Node, catga::errors::StartError>>;
 
 #[derive(Default)]
 enum Process {

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
+use catga::FaultCode;
 use catga::prelude::*;
-use catga::{FaultCode, ReadLevel};
+use catga::read_models::ReadLevel;
 use catga_host::{Host, timeout};
 use catga_journal::Journal;
 

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
-use catga::ReadLevel;
 use catga::admin::MembershipError;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga_host::Host;
 use tokio::sync::oneshot;
 

@@ -1,8 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::FaultCode;
 use catga::prelude::*;
-use catga::{FaultCode, ReadLevel};
+use catga::read_models::ReadLevel;
 use catga_host::{Host, timeout};
 use fastrand::Rng;
 

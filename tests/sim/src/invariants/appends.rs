@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use catga::Offset;
+use catga::history::Offset;
 
 use super::Invariant;
 use crate::workload::coverage::Case;

@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use catga::Message;
 use catga::failures::SendFailure;
-use catga::{Message, Offset};
+use catga::history::Offset;
 
 use super::Invariant;
 use crate::Violation;

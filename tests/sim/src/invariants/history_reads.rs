@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use catga::history::{PastState, StateError};
-use catga::{Offset, RecordedEvent};
+use catga::RecordedEvent;
+use catga::history::{Offset, PastState, StateError};
 
 use super::{Forgettable, Invariant};
 use crate::Violation;

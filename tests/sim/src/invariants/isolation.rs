@@ -11,7 +11,8 @@
 //! events are delivered. *When:* at every answer; at the end at each node, where no other fault may
 //! excuse an error.
 
-use catga::{Answer, Failure, FaultCode, Outcome};
+use catga::errors::Outcome;
+use catga::{Answer, Failure, FaultCode};
 
 use super::Invariant;
 use crate::Violation;

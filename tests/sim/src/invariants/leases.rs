@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use catga::{Lease, Message, Offset};
+use catga::history::Offset;
+use catga::{Lease, Message};
 use catga_engine::{Applied, Effect, Engine, Entry, Limits, MemoryState, Verdict};
 use catga_journal::{Delivered, LogIndex};
 use parking_lot::Mutex;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use catga::Offset;
+use catga::history::Offset;
 
 use super::Invariant;
 use crate::Violation;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use catga::Offset;
+use catga::history::Offset;
 
 use super::Invariant;
 use crate::workload::accounts::{Change, ChangeAccount, Changed, Refused};

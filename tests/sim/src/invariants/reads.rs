@@ -6,7 +6,7 @@
 //! *Observed:* clients read any orders at any node and level and compare the result with what that
 //! level guarantees. *When:* at every answer to a read.
 
-use catga::ReadLevel;
+use catga::read_models::ReadLevel;
 use order_cluster::order::Order;
 
 use super::Invariant;

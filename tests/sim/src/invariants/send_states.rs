@@ -8,7 +8,8 @@
 use std::sync::Arc;
 
 use catga::failures::{SendFailed, SendFailure};
-use catga::{Fault, Offset, SendState};
+use catga::history::Offset;
+use catga::{Fault, SendState};
 use catga_journal::Journal;
 
 use super::Invariant;

@@ -10,8 +10,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use catga::tables::{Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore};
-use catga::{Offset, SqlValue};
+use catga::history::Offset;
+use catga::tables::{
+    SqlValue, Statement, TableBackend, TableCopies, TableError, TablePlace, TableStore,
+};
 use catga_host::{Files, Host};
 use catga_sqlite::Sqlite;
 use catga_testkit::VirtualHost;

@@ -13,9 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::history::Offset;
 use catga::prelude::*;
 use catga::resilience::Retry;
-use catga::{Context, Offset, SendState};
+use catga::{Context, SendState};
 use catga_host::Host;
 
 use super::coverage::Case;

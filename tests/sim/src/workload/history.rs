@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use catga::failures::{DeliveryFailed, SendFailed};
-use catga::{Message, Offset, RecordedEvent};
+use catga::history::Offset;
+use catga::{Message, RecordedEvent};
 use catga_vocabulary::NewEvent;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -4,8 +4,9 @@
 
 use std::ops::RangeInclusive;
 
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{AnyOf, Offset, Page, Paged, States};
+use catga::{AnyOf, Page, Paged, States};
 use fastrand::Rng;
 
 use super::accounts::Account;

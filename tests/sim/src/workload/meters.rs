@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::FaultCode;
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{FaultCode, Offset};
 use catga_vocabulary::Outcome;
 use fastrand::Rng;
 

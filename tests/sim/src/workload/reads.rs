@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use catga::history::{At, Events, HistoryCursor, StateError};
+use catga::history::{At, Events, HistoryCursor, Offset, StateError};
 use catga::prelude::*;
-use catga::{Message, Offset, Position, RecordedEvent};
+use catga::{Message, Position, RecordedEvent};
 use catga_host::timeout;
 use catga_testkit::VirtualHost;
 use fastrand::Rng;

@@ -163,7 +163,7 @@ impl Request {
                         let has_stopped = fault.message().contains("was cut beyond the state");
                         // The release has changed the amount, so the node cannot tell that this is a retry.
                         let may_be_retry = fault.code() == FaultCode::PayloadMismatch
-                            && fault.outcome() == catga::Outcome::Unknown;
+                            && fault.outcome() == catga::errors::Outcome::Unknown;
                         let has_run =
                             may_be_retry || (fault.code() == FaultCode::Unreadable && !has_stopped);
                         has_run.then_some(Response::Unreadable)

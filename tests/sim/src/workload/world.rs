@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use catga::Offset;
 use catga::bridges::MemoryBroker;
+use catga::history::Offset;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use parking_lot::Mutex;

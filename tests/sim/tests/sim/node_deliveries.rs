@@ -1,7 +1,9 @@
 //! The check of what the subscribers of one node have got.
 
+use catga::Position;
+use catga::aggregates::StreamName;
+use catga::history::Offset;
 use catga::prelude::*;
-use catga::{Offset, Position, StreamName};
 use catga_sim::{FROM_NOW, FROM_START, Mode, NodeDeliveries, Trigger};
 
 fn delivery(subscriber: &'static str, version: u64) -> Delivery {

@@ -8,7 +8,7 @@ use catga_vocabulary::{Fault, NodeName};
 use super::{Kind, Servers};
 use crate::DataDir;
 #[cfg(feature = "nats")]
-use crate::{JournalStore, Nats};
+use crate::backend::{JournalStore, Nats};
 
 impl Servers {
     /// Returns the servers that `journal.in` selects for a node of the launcher, and the default name of that node.

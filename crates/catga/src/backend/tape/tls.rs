@@ -13,14 +13,15 @@ impl Servers {
     /// NATS does not start with this option.
     ///
     /// ```
-    /// use catga::{Postgres, Servers, Tls};
+    /// use catga::backend::Tls;
+    /// use catga::{Postgres, Servers};
     ///
     /// let tls = Tls::from_files("tls/ca.pem", "tls/api1.pem", "tls/api1.key");
     /// let servers = Servers::from(Postgres::new("postgres://app@db/orders")).app("orders").tls(tls);
     /// ```
     #[cfg(all(feature = "postgres", feature = "tls"))]
     #[must_use]
-    pub fn tls(mut self, tls: crate::Tls) -> Self {
+    pub fn tls(mut self, tls: crate::backend::Tls) -> Self {
         self.links.tls = Some(tls);
         self
     }

@@ -30,10 +30,15 @@ async fn the_issued_files_are_valid_tls_credentials() {
     ca.put("joined.pem", &files.ca_pem);
     // Loads the files like a node that starts.
     let [ca, pem, key] = ["joined.pem", "node.pem", "node.key"].map(|file| ca.path(file));
-    let tls = crate::Tls::from_files(ca, pem, key);
+    let tls = crate::backend::Tls::from_files(ca, pem, key);
     let load = |name| {
         let host = std::sync::Arc::new(crate::host::TokioHost::current());
-        catga_raft::Credentials::load(host, tls.clone(), CLUSTER, &crate::NodeName::new(name))
+        catga_raft::Credentials::load(
+            host,
+            tls.clone(),
+            CLUSTER,
+            &crate::status::NodeName::new(name),
+        )
     };
     let loaded = load("node 4/ä").expect("valid credentials");
     assert!(loaded.certificate().valid_for.as_secs() > 900, "{loaded:?}");

@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use catga::backend::Backend;
+use catga::backend::{Backend, Tls, certificate_name};
 use catga::prelude::*;
-use catga::{Environment, Nats, Postgres, Servers, Tls, certificate_name};
+use catga::{Environment, Nats, Postgres, Servers};
 use catga_servers::Ca;
 use catga_tests::shop::{Runs, add, worker};
 use tempfile::TempDir;

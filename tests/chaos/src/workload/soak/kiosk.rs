@@ -6,10 +6,11 @@
 use std::hint::black_box;
 use std::time::Duration;
 
+use catga::NodeHandle;
+use catga::aggregates::StreamName;
 use catga::http::{Routes, get, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
-use catga::{NodeHandle, StreamName};
 
 use super::heap::GetHeapBytes;
 use super::{Load, Soak};

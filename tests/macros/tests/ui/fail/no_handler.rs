@@ -20,7 +20,7 @@ impl Orders {
 }
 
 fn use_it(orders: &Orders, order_id: OrderId) {
-    let _ = catga::Handle::handle(orders, CancelOrder { order_id }, ());
+    let _ = catga::plumbing::Handle::handle(orders, CancelOrder { order_id }, ());
 }
 
 fn main() {}

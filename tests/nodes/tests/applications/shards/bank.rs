@@ -185,7 +185,7 @@ pub(super) async fn bookings(node: &Node) -> Vec<i64> {
     page.events.iter().map(|event| event.decode::<Booked>().expect("a booking").cents).collect()
 }
 
-pub(super) fn assert_refused(started: Result<Node, catga::StartError>, why: &str) {
+pub(super) fn assert_refused(started: Result<Node, catga::errors::StartError>, why: &str) {
     let error = started.expect_err(why).to_string();
     assert!(error.contains(why), "{error}");
 }

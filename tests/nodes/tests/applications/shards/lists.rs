@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use catga::{Builder, DataDir, StartError};
+use catga::errors::StartError;
+use catga::{Builder, DataDir};
 use catga_testkit::Wait;
 use catga_tests::copy_dir;
 

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use catga::applications::Sharded;
+use catga::errors::StartError;
 use catga::host::Host;
-use catga::{BlindIndex, Builder, RootKeys, StartError, States, Unique};
+use catga::{BlindIndex, Builder, RootKeys, States, Unique};
 use catga_testkit::VirtualHost;
 
 use super::bank::{

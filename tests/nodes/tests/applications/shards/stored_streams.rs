@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga::applications::Sharded;
+use catga::errors::StartError;
 use catga::tools::check_shards;
-use catga::{DataDir, StartError, Unique};
+use catga::{DataDir, Unique};
 use catga_testkit::VirtualHost;
 
 use super::bank::{MemoryCalls, Shards, assert_refused, run};

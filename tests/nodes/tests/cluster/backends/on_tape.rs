@@ -271,7 +271,7 @@ fn nodes_that_have_begun_two_journals_report_each_other() {
         let [right, wrong] = [1, 2].map(|seed| TestCluster::on_server(&host, seed, 2));
         let start = async |number: usize, of_store: &TestCluster| {
             let machine: Arc<dyn Host> = right.host(number).clone();
-            let name = || catga::NodeName::new(catga_tests::name(number));
+            let name = || catga::status::NodeName::new(catga_tests::name(number));
             let (store, _) = of_store.server().connect(&machine, name());
             let (_, courier) = right.server().connect(&machine, name());
             let builder = right.assign(number, Catga::builder());

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use catga::Outcome;
+use catga::errors::Outcome;
 use catga::prelude::*;
 use catga_fuzz::by_tier;
 use catga_host::Host;

@@ -1,7 +1,8 @@
 //! Nodes without the handler pass commands to those that announce it.
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Call, FaultCode, Layer, Outcome, Settled};
+use catga::{Call, FaultCode, Layer, Settled};
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_testkit::run;
@@ -18,7 +19,10 @@ fn workers_take_turns_and_the_caller_reads_its_own_write() {
         let (_cluster, nodes, runs) = start(&host, [Api, Worker, Worker]).await;
         for before in 0..4 {
             assert_eq!(nodes[0].send(add("a")).await, Ok(before));
-            assert_eq!(nodes[0].ask(Sum).level(catga::ReadLevel::Local).await, Ok(before + 1));
+            assert_eq!(
+                nodes[0].ask(Sum).level(catga::read_models::ReadLevel::Local).await,
+                Ok(before + 1)
+            );
         }
         assert_eq!(runs.of("add"), ["node3", "node2", "node3", "node2"]);
     });

@@ -1,7 +1,9 @@
 //! Answers are the same at every node.
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Failure, FaultCode, Outcome, ReadLevel};
+use catga::read_models::ReadLevel;
+use catga::{Failure, FaultCode};
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Runs, StockAdded, StockError, Sum, put, stock};
 use catga_tests::simulated_peers::CallFailure;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use catga::Position;
+use catga::messages::Replied;
 use catga::prelude::*;
-use catga::{Position, Replied};
 use catga_testkit::VirtualHost;
 use catga_tests::shop::{Runs, stock};
 use catga_tests::{NAMES, TestCluster};

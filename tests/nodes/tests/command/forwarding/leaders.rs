@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::errors::Outcome;
 use catga::status::{MemberState, NodeState};
-use catga::{FaultCode, Limits, Outcome};
+use catga::{FaultCode, Limits};
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{Runs, Sum, put, stock};

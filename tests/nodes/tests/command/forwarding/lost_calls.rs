@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use catga::FaultCode;
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{FaultCode, Outcome};
 use catga_host::Host;
 use catga_tests::fault;
 use catga_tests::shop::{Sum, put};

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{FaultCode, Limits, Outcome};
+use catga::{FaultCode, Limits};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::{NAMES, TestCluster, fault};

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use catga::Failure;
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Failure, Outcome, ReadLevel};
+use catga::read_models::ReadLevel;
 use catga_fuzz::by_tier;
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use catga::errors::Outcome;
+use catga::messages::MessageId;
 use catga::prelude::*;
-use catga::{FaultCode, Limits, MessageId, Outcome};
+use catga::{FaultCode, Limits};
 use catga_host::Host;
 use catga_tests::shop::{Runs, Sum, put, stock};
 use catga_tests::{TestCluster, fault};
@@ -68,7 +70,7 @@ fn restarted_node_serves_no_stale_reads() {
         let (node, ()) = tokio::join!(started, heal);
         assert!(host.now() - before >= Duration::from_secs(3));
         assert_eq!(
-            node.ask(Sum).level(catga::ReadLevel::Local).await,
+            node.ask(Sum).level(catga::read_models::ReadLevel::Local).await,
             Ok(9),
             "the first local read shows it"
         );

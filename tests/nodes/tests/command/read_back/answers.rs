@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
+use catga::FaultCode;
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{FaultCode, Outcome};
 use catga_tests::shop::StockAdded;
 
 use crate::command::read_back::unreadable;

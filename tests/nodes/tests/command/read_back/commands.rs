@@ -3,8 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Outcome};
+use catga::{Builder, FaultCode};
 use catga_tests::TestCluster;
 use catga_tests::shop::{StockAdded, Sum, Total, stock_reader};
 

@@ -155,7 +155,7 @@ impl Shop {
     }
 
     #[subscriber(name = "receipts", each = "node", from = "start")]
-    async fn paid(&self, event: &Paid) -> Result<(), catga::SubscriberError> {
+    async fn paid(&self, event: &Paid) -> Result<(), catga::subscribers::SubscriberError> {
         self.delivered.lock().push(event.clone());
         Ok(())
     }

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use catga::axum::body::{Body, to_bytes};
 use catga::axum::http::Request;
+use catga::errors::Outcome;
 use catga::http::{Routes, post};
 use catga::prelude::*;
 use catga::utoipa::{self, ToSchema};
-use catga::{Builder, DataDir, FaultCode, Outcome, Password, Private, RootKeys};
+use catga::{Builder, DataDir, FaultCode, Password, Private, RootKeys};
 use catga_tests::{TestCluster, copy_dir, fault};
 use tower::ServiceExt;
 

@@ -1,7 +1,8 @@
 //! A command and its answer are upcast or refused when they cross between two releases.
 
+use catga::errors::Outcome;
 use catga::prelude::*;
-use catga::{Builder, FaultCode, Outcome};
+use catga::{Builder, FaultCode};
 use catga_tests::{TestCluster, fault};
 
 #[derive(Event, Serialize, Deserialize)]

@@ -363,7 +363,7 @@ async fn the_catalog_of_an_earlier_build_is_read() {
     ];
     for builder in refused.into_iter().chain([rejection_with_field::builder as fn() -> Builder]) {
         let error = start(builder(), dir.path()).await.map(drop).expect_err("refused");
-        assert!(matches!(error.faults()[0], catga::StartFault::Release { .. }), "{error}");
+        assert!(matches!(error.faults()[0], catga::errors::StartFault::Release { .. }), "{error}");
     }
     let node = start(reordered::builder(), dir.path()).await.expect("it starts");
     assert_eq!(reordered::fill(&node, 1, "second").await, Ok(1100));

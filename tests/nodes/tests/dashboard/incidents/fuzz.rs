@@ -1,6 +1,7 @@
-use catga::{
-    EventMeta, MessageId, Offset, Position, RecordedEvent, SessionId, StreamName, Tag, Timestamp,
-};
+use catga::aggregates::StreamName;
+use catga::history::Offset;
+use catga::messages::{MessageId, SessionId};
+use catga::{EventMeta, Position, RecordedEvent, Tag, Timestamp};
 use catga_fuzz::Choices;
 use catga_runtime::{Incident, IncidentRun};
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Builder;
 use catga::admin::{Backup, BackupError, Backups};
+use catga::errors::StartError;
 use catga::prelude::*;
 use catga::tools::Which;
-use catga::{Builder, StartError};
 use catga_host::Host;
 use catga_journal::{DirectoryObjects, Objects};
 use catga_testkit::disk::{Call, Fault};

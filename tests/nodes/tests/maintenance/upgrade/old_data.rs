@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use catga::backend::Backend;
-use catga::status::MemberState;
+use catga::status::{MemberState, NodeName};
 use catga::tools::{Which, restore_on};
-use catga::{Builder, FaultCode, NodeName, RootKeys};
+use catga::{Builder, FaultCode, RootKeys};
 use catga_engine::OLDEST_WRITTEN_ENGINE_VERSION as OLDEST_WRITTEN;
 use catga_host::{Host, Open};
 use catga_testkit::{VirtualHost, Wait};

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use catga::admin::Backups;
 use catga::prelude::*;
+use catga::status::NodeName;
 use catga::tools::Which;
-use catga::{Builder, DataDir, NodeName};
+use catga::{Builder, DataDir};
 use catga_host::{Host, timeout};
 use catga_journal::DirectoryObjects;
 use catga_testkit::{VirtualHost, run};
@@ -54,7 +55,7 @@ fn small() -> DataDir {
     DataDir::new("/data").segment_bytes(4096)
 }
 
-async fn member(cluster: &TestCluster, number: usize) -> Result<Node, catga::StartError> {
+async fn member(cluster: &TestCluster, number: usize) -> Result<Node, catga::errors::StartError> {
     cluster.start_with(number, ledger(), cluster.config(number).data_dir(small())).await
 }
 
@@ -125,7 +126,7 @@ async fn single(
     cluster: &TestCluster,
     number: usize,
     builder: Builder,
-) -> Result<Node, catga::StartError> {
+) -> Result<Node, catga::errors::StartError> {
     Box::pin(cluster.assign(number, builder).data_dir(small()).start()).await
 }
 

@@ -63,7 +63,7 @@ pub(crate) fn add(builder: Builder) -> Builder {
     builder.service(|_| Notes)
 }
 
-fn note(node: &Node, number: u64) -> catga::Sending<'_, Note> {
+fn note(node: &Node, number: u64) -> catga::messages::Sending<'_, Note> {
     let sending = node.send(Note { is_last: number == 12 }).key(format!("note-{number}"));
     sending.remembered(Duration::from_hours(30 * 24))
 }

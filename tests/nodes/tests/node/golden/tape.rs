@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use catga::{NodeName, Servers};
+use catga::Servers;
+use catga::status::NodeName;
 use catga_host::{Host, TokioHost};
 use catga_tape::Store;
 use catga_tape::simulated::Server;

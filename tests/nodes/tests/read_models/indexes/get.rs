@@ -1,6 +1,7 @@
 //! Reading one aggregate, and the consistency of reads in a cluster.
 
-use catga::{Aggregate, ReadLevel};
+use catga::aggregates::Aggregate;
+use catga::read_models::ReadLevel;
 
 use super::*;
 

@@ -1,6 +1,7 @@
 //! Holds random selections against a plain filter of all states, for two tenants, under random commands and restarts.
 
-use catga::{AnyOf, List, States, Words};
+use catga::read_models::List;
+use catga::{AnyOf, States, Words};
 use fastrand::Rng;
 
 use super::*;

@@ -55,7 +55,7 @@ impl Post {
     }
 }
 
-fn bytes_of_indexes<A: catga::Aggregate>() -> u64 {
+fn bytes_of_indexes<A: catga::aggregates::Aggregate>() -> u64 {
     run(1, async |host| {
         let node = start(&host, Catga::builder().service(|_| Post).aggregate::<A>()).await;
         node.send(SendAll {}).await.expect("sent");

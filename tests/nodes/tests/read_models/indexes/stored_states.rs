@@ -147,7 +147,7 @@ impl Account {}
 
 #[test]
 fn states_that_serde_keeps_are_stored() {
-    use catga::Aggregate;
+    use catga::aggregates::Aggregate;
     let rates = (0..50).zip([0.1, -0.0, f32::NAN].into_iter().cycle()).collect();
     let unordered = Unordered { rates, card: "4111".to_owned().into(), is_open: true };
     Unordered::SNAPSHOTS.expect("a codec").encode(&unordered).expect("stored");

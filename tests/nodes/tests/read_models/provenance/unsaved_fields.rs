@@ -191,7 +191,7 @@ impl Shown {}
 
 #[test]
 fn an_aggregate_that_is_restored_with_another_debug_output_gets_no_snapshot() {
-    let codec = <Shown as catga::Aggregate>::SNAPSHOTS.expect("it has the option");
+    let codec = <Shown as catga::aggregates::Aggregate>::SNAPSHOTS.expect("it has the option");
     let encodes = |worth| codec.encode(&Shown(vec![Coin::Gold { worth }])).is_ok();
     assert_eq!([0, 5].map(encodes), [true, false]);
 }

@@ -85,7 +85,7 @@ fn a_balanced_follower_that_lags_shows_the_command_of_another_service() {
         cluster.log().set_lagging(1, true);
         let caller = async {
             sell(&nodes[1], "tea", &[]).await;
-            let sales = nodes[1].ask(GetSales {}).level(catga::ReadLevel::Local).await;
+            let sales = nodes[1].ask(GetSales {}).level(catga::read_models::ReadLevel::Local).await;
             assert_eq!(sales, Ok(vec![sale("tea", 2, 2)]));
         };
         let heal = async {

@@ -2,8 +2,9 @@
 
 use std::cell::Cell;
 
+use catga::Limits;
+use catga::errors::Outcome;
 use catga::host::Host;
-use catga::{Limits, Outcome};
 use catga_testkit::VirtualHost;
 use catga_tests::TestCluster;
 use futures_util::future::join_all;

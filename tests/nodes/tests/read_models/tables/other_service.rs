@@ -32,6 +32,7 @@ async fn a_default_query_or_a_local_one_with_a_position_shows_the_callers_write(
     sell(&node, "tea", &[]).await;
     assert_eq!(node.ask(CountSales {}).await, Ok(Some(1)));
     sell(&node, "milk", &[]).await;
-    let count = node.ask(CountSales {}).level(catga::ReadLevel::Local).after(node.position());
+    let count =
+        node.ask(CountSales {}).level(catga::read_models::ReadLevel::Local).after(node.position());
     assert_eq!(count.await, Ok(Some(2)));
 }

@@ -1,6 +1,8 @@
 //! A projection without the macro, whose checkpoint is in a format of its own.
 
-use catga::{DecodeError, EncodeError, FoldError, Message, Projection, RecordedEvent};
+use catga::formats::{DecodeError, EncodeError};
+use catga::read_models::Projection;
+use catga::{FoldError, Message, RecordedEvent};
 
 use super::*;
 

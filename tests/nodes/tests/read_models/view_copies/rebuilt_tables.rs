@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use catga::{DataDir, StartError, TableProjection, tools};
+use catga::errors::StartError;
+use catga::{DataDir, TableProjection, tools};
 use catga_tests::copy_dir;
 
 use super::*;

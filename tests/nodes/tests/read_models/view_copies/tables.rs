@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use catga::{NodeName, Servers, tools};
+use catga::status::NodeName;
+use catga::{Servers, tools};
 use catga_host::TokioHost;
 use catga_tape::simulated::Server;
 use catga_tests::copy_dir;

@@ -318,7 +318,7 @@ fn runs_over_many_streams_record_a_bounded_start_and_get_each_event_once() {
         app.publish("0", "second").await;
         assert_eq!(app.answer().await, ok("second"));
         app.reach(SagaState::Ended).await;
-        let stream = catga::StreamName::new("catga.saga", &("flow", "k"));
+        let stream = catga::aggregates::StreamName::new("catga.saga", &("flow", "k"));
         let page = app.node().events().stream_named(stream).page(1000).await;
         let events = page.expect("readable").events;
         let largest = events.iter().map(|event| event.payload.len()).max();

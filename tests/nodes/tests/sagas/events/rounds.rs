@@ -37,7 +37,7 @@ async fn begin_rounds(app: &TestApp, count: u32) {
 
 /// Counts them in another replica of the log.
 async fn receipts(app: &TestApp, replica: usize) -> usize {
-    let options = ReplicaOptions::new(catga::NodeName::new("reader")).with_incarnation(7);
+    let options = ReplicaOptions::new(catga::status::NodeName::new("reader")).with_incarnation(7);
     let open = async |applier| Ok(app.cluster.log().open(replica, applier));
     let journal = Replica::open(app.host.clone(), options, open).await.expect("opened");
     journal.applied().reach(app.node().position().offset).await;

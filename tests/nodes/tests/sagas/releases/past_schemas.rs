@@ -1,6 +1,7 @@
 //! A release counts in cents where the former one has stored euros.
 
-use catga::{Builder, Outcome};
+use catga::Builder;
+use catga::errors::Outcome;
 use catga_host::Host;
 use catga_tests::TestCluster;
 use catga_tests::office::*;
@@ -124,7 +125,7 @@ mod unversioned {
         type Format = catga::MessagePack;
     }
 
-    impl catga::Request for Pay {
+    impl catga::plumbing::Request for Pay {
         type Kind = catga_vocabulary::CommandKind;
         type Reply = u64;
         type Error = Refused;

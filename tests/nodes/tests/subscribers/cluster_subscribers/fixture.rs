@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Limits;
 use catga::admin::Letter;
 use catga::prelude::*;
+use catga::read_models::ReadLevel;
 use catga::status::SubscriberStatus;
-use catga::{Limits, ReadLevel};
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::shop::{DeliveryProbe, GetParcelHistory, OrderItem, parcels};

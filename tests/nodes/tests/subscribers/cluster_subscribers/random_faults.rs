@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use catga::Limits;
 use catga::prelude::*;
-use catga::{Limits, ReadLevel};
+use catga::read_models::ReadLevel;
 use catga_host::Host;
 use catga_tests::shared_log::UnknownAppend;
 use catga_tests::shop::{GetParcelHistory, OrderItem};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use catga::errors::StartFault;
 use catga::plumbing::Each;
 use catga::prelude::*;
-use catga::{StartFault, Subscriber, SubscriberError};
+use catga::subscribers::{Subscriber, SubscriberError};
 use catga_host::Host;
 use catga_tests::shop::{DeliveryProbe, OrderItem, parcels};
 use catga_tests::{NAMES, TestCluster};

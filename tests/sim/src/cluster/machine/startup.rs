@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use catga::admin::Backups;
 use catga::backend::{Backend, Parts};
+use catga::errors::StartFault;
 use catga::prelude::*;
-use catga::{Builder, Cluster, DataDir, Limits, StartFault};
+use catga::{Builder, Cluster, DataDir, Limits};
 use catga_host::Host;
 use catga_journal::Role;
 use catga_vocabulary::NodeName;

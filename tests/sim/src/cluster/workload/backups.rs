@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga::Offset;
 use catga::admin::Backup;
+use catga::history::Offset;
 use catga::prelude::*;
 use catga::tools::{Which, restore_on, restore_to_on};
 use catga_host::Host;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use catga::Offset;
+use catga::history::Offset;
 use catga::prelude::*;
 use catga_host::{Host, timeout};
 

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use catga::Offset;
 use catga::admin::Backup;
+use catga::history::Offset;
 
 use crate::cluster::NODES;
 use crate::workload::features::{Feature, Features};

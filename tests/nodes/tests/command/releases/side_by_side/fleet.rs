@@ -5,8 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use catga::Builder;
 use catga::prelude::*;
-use catga::{Builder, ReadLevel};
+use catga::read_models::ReadLevel;
 use catga_host::Host;
 use catga_testkit::VirtualHost;
 use catga_tests::{TestCluster, name};

@@ -1,6 +1,21 @@
+//! What can go wrong. A call ends in a [`Failure`](crate::Failure), which is a rejection of the program or a
+//! [`Fault`](crate::Fault) of the framework. A start ends in a [`StartError`]. [`Error`] is for `main`.
+//!
+//! ```
+//! use catga::Fault;
+//! use catga::errors::Outcome;
+//!
+//! /// Only a command that has not run may be sent again under a new idempotency key.
+//! fn has_not_run(fault: &Fault) -> bool {
+//!     fault.outcome() == Outcome::NotExecuted
+//! }
+//! ```
+
 use std::fmt;
 
-use catga_runtime::{StartError, StateError};
+use catga_runtime::StateError;
+pub use catga_runtime::{StartError, StartFault};
+pub use catga_vocabulary::{FaultCode, FaultKind, FieldFault, Outcome, RejectionKind};
 
 /// A result for `main`.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -46,7 +61,7 @@ from_each! {
     #[cfg(feature = "config")]
     catga_config::ConfigError,
     #[cfg(feature = "personal")]
-    crate::RootKeysError,
+    crate::personal::RootKeysError,
 }
 
 impl fmt::Display for Error {

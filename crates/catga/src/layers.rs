@@ -1,0 +1,3 @@
+//! Middleware around handlers and subscribers, such as authorization or metrics. [`Layer`] has an example.
+
+pub use catga_vocabulary::{Call, Class, Layer, Settled};
